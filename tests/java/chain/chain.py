@@ -249,14 +249,6 @@ def check_outcomes(chain):
     assert not wrong, wrong
 
 
-def check_lost_interceptors(chain):
-    for via, service in ("both-replaced", "last"), ("cleared", "plain"), ("async-feign", "first"):
-        warning, log = f"/{service}/ was never sent, or lacks", chain.servers.folder / "first.log"
-        assert warning not in log.read_text(encoding="utf-8")
-        assert chain.run(chain.create_transfer(), to=f"{service}/nothing", via=via) == "committed"
-        assert warning in log.read_text(encoding="utf-8"), via
-
-
 def check_calls(chain):
     transfer = chain.create_transfer()
     transfer.loses_responses = True
@@ -444,7 +436,7 @@ def run_chain(servers, java, environment):
         try:
             chain.start(*NAMES)
             failed = []
-            for check in (check_outcomes, check_lost_interceptors, check_calls, check_required, check_locks, check_deadlocks,
+            for check in (check_outcomes, check_calls, check_required, check_locks, check_deadlocks,
                           check_migrations, check_headers, check_lookups, check_clusters, check_kills):
                 try:
                     check(chain)

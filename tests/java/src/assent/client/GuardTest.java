@@ -49,12 +49,6 @@ class GuardTest {
     }
 
     @Test
-    void aReleaseInAConsumersNameIsNoticed() {
-        assertTrue(ProcessNames.isIn("claims/2.14.0"));
-        assertFalse(ProcessNames.isIn("claims.v2"));
-    }
-
-    @Test
     void aStatementWithRowsCountsAsAWriteByItsWords() {
         for (String sql : List.of("WITH a AS (UPDATE t SET n = 1\nRETURNING n) SELECT 1", "{call pay(?)}", "delete t output n",
                 "with a as (select returning_at from t), b as (insert into t values (1) returning n) select 1")) {
@@ -315,7 +309,7 @@ class GuardTest {
         Level level = log.getLevel();
         try {
             log.setLevel(Level.WARNING);
-            log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
+            log.setFilter(entry -> warnings.add(entry.getMessage()));
             assertTrue(guard.consumeMessage("credits", name -> "first", NOTHING));
             assertTrue(warnings.toString().contains("is unlogged"), warnings.toString());
             jdbc.execute("create function diverted.divert() returns trigger language plpgsql as 'begin return null; end';"

@@ -3,18 +3,15 @@ package assent.spring;
 import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.jta.AssentJta;
-import assent.jta.internal.Jdbc;
 import assent.spring.StarterTest.Account;
 import assent.spring.internal.boot.AssentProperties;
 import assent.test.World;
 import com.zaxxer.hikari.HikariDataSource;
-import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.reflect.InvocationHandler;
@@ -35,9 +32,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.autoconfigure.jdbc.JdbcConnectionDetails;
 import org.springframework.boot.builder.SpringApplicationBuilder;
-import org.springframework.cache.CacheManager;
-import org.springframework.cache.concurrent.ConcurrentMapCacheManager;
-import org.springframework.context.ApplicationContextInitializer;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
@@ -49,7 +43,6 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.util.ClassUtils;
 
 /** What the starter makes of an application that had a database before, and what it refuses. */
 class ConfigurationTest {
@@ -225,27 +218,6 @@ class ConfigurationTest {
             jta.executeWithoutResult(status -> shared.find(Account.class, account).balance++);
         }
         assertEquals(List.of(5L, 2L), World.balances(account));
-    }
-
-    /** Spring Boot 4 has these metrics in a module of its own. */
-    @Test
-    void theMetricsOfACacheDoNotCountAsItsUse() {
-        String binder = "org.springframework.boot.actuate.metrics.cache.CacheMeterBinderProvider";
-        boolean hasMetrics = ClassUtils.isPresent(binder, null);
-        ApplicationContextInitializer<GenericApplicationContext> caches = context -> {
-            context.registerBean(CacheManager.class, () -> new ConcurrentMapCacheManager("prices"));
-            if (hasMetrics) {
-                context.registerBean(SimpleMeterRegistry.class, () -> new SimpleMeterRegistry());
-                context.getBeanFactory().registerSingleton("binder", Jdbc.createProxy(ClassUtils.resolveClassName(binder, null),
-                        (self, method, args) -> method.getDeclaringClass() == Object.class ? method.invoke(binder, args) : null));
-            }
-        };
-        String metrics = "org.springframework.boot.actuate.autoconfigure.metrics.cache.CacheMetricsRegistrarConfiguration";
-        try (ConfigurableApplicationContext context = describe("assent.propagation.join=true",
-                "spring.main.sources=" + (hasMetrics ? metrics : "")).initializers(caches).run()) {
-            assertEquals(hasMetrics, context.containsBean("cacheMetricsRegistrar"));
-            assertFalse(context.getBean(AssentJta.class).framework().hasCache());
-        }
     }
 
     @Test

@@ -9,7 +9,6 @@ import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import assent.client.AssentException;
 import assent.client.Guard;
 import assent.client.internal.RollbackWarnings;
 import assent.client.internal.Warnings;
@@ -22,14 +21,12 @@ import jakarta.persistence.EntityManagerFactory;
 import jakarta.transaction.Synchronization;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
-import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
-import java.util.Properties;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -42,7 +39,6 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.hibernate.Hibernate;
-import org.hibernate.Session;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.function.Executable;
@@ -56,11 +52,9 @@ import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
-import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.jdbc.core.StatementCallback;
-import org.springframework.jdbc.datasource.AbstractDriverBasedDataSource;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
@@ -68,18 +62,16 @@ import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.util.ReflectionUtils;
 
 /** A write that reaches another database than its transaction's is refused, or its rollback is flagged. */
 @ExtendWith(OutputCaptureExtension.class)
 class EscapeTest {
-    private static final Pattern FLAG = Pattern.compile("Transaction (\\S+) was rolled back, but");
+    private static final Pattern FLAG = Pattern.compile("(Transaction \\S+|local transaction) was rolled back, but");
 
     private final int account = World.openAccount(POSTGRESQL, MARIADB);
     private final AtomicReference<String> key = new AtomicReference<>("bank-a");
@@ -160,22 +152,19 @@ class EscapeTest {
         throw new AssertionError(NestedExceptionUtils.getMostSpecificCause(found));
     }
 
-    private static void assertFlagged(CapturedOutput output) throws Exception {
+    /** The cluster has never seen these transactions, and so gets no outcome. */
+    private static void assertFlagged(CapturedOutput output) {
         Matcher line = FLAG.matcher(output.getAll());
         assertTrue(line.find());
-        World.await("the cluster has the outcome", () -> {
-            try {
-                return World.CLIENT.status(line.group(1)).outcome().equals("HEURISTIC");
-            } catch (AssentException e) {
-                return false;
-            }
-        });
+        assertFalse(World.CLIENT.get("/transactions?outcome=HEURISTIC&limit=1000").toString()
+                .contains(line.group(1).replace("Transaction ", "")));
     }
 
     /** Spring reports each as "probably rolled back". */
     @ParameterizedTest
     @CsvSource({"commit, 2", "its commit, 2", "suspend, 0", "rollback, 0"})
     void anEndByTheApplicationIsNotReportedAsARollback(String end, long balance, CapturedOutput output) throws Exception {
+        ((Set<?>) ReflectionTestUtils.getField(Warnings.JTA, "logged")).clear();
         try (ConfigurableApplicationContext context = start(beans -> { })) {
             TransactionManager manager = context.getBean(AssentJta.class);
             Runnable work = () -> {
@@ -220,15 +209,12 @@ class EscapeTest {
                 World.add(own, account, 1);
                 status.setRollbackOnly();
             }));
-            assertFalse(output.getAll().contains("has committed a write to 'own'"));
             runAndFail(context, () -> {
                 new JdbcTemplate(own).queryForList("select * from account where id = ? for update", account);
                 outside.executeWithoutResult(status -> write.run());
                 new TransactionTemplate(new JdbcTransactionManager(own)).executeWithoutResult(s -> World.add(own, account, 1));
             });
             assertFalse(FLAG.matcher(output.getAll()).find());
-            assertTrue(output.getAll().contains("has committed a write to 'own'"));
-            assertTrue(output.getAll().contains("bean 'own' runs outside the transaction, and may call a function"));
             runAndFail(context, write);
             assertFlagged(output);
             assertNotNull(new DirectFieldAccessor(own).getPropertyValue("pool")); // as Spring Boot's metrics do
@@ -312,25 +298,8 @@ class EscapeTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"true", "false"})
-    void aLockTimeoutBesideAnotherDatabaseNamesThePossibleDeadlock(boolean holdsOther) throws SQLException {
-        try (ConfigurableApplicationContext context = start(beans -> { });
-                Connection rival = World.plain(MARIADB).getConnection()) {
-            rival.setAutoCommit(false);
-            World.add(new SingleConnectionDataSource(rival, true), account, 1);
-            Throwable error = assertThrows(DataAccessException.class, () -> run(context, () -> {
-                new JdbcTemplate(context.getBean("bank-a", DataSource.class))
-                        .queryForList("select * from account where id = ?" + (holdsOther ? " for update" : ""), account);
-                new JdbcTemplate(context.getBean("bank-b", DataSource.class))
-                        .update("set statement innodb_lock_wait_timeout = 1 for delete from account where id = " + account);
-            })).getMostSpecificCause();
-            assertEquals(holdsOther, List.of(error.getSuppressed()).toString().contains("deadlock across databases"));
-        }
-    }
-
-    @ParameterizedTest
-    @CsvSource({"own, ''", "bank-a, ''", "own, none", "bank-a, none", "own, 'none,worker-'", "bank-a, 'none,worker-'"})
-    void aWorkerThatWritesMustBeListed(String bean, String listed, CapturedOutput output) throws Exception {
+    @CsvSource({"own, none", "bank-a, none", "own, 'none,worker-'", "bank-a, 'none,worker-'"})
+    void aWorkerThatWritesMustBeListed(String bean, String listed) throws Exception {
         ExecutorService workers = Executors.newSingleThreadExecutor(task -> new Thread(task, "worker-1"));
         try (ConfigurableApplicationContext context =
                 start(addHikari(POSTGRESQL, false, true), "assent.writing-threads=" + listed)) {
@@ -338,7 +307,6 @@ class EscapeTest {
             Guard guard = Guard.unsigned(source);
             guard.createTable();
             CompletableFuture.runAsync(() -> new JdbcTemplate(source).queryForList("select 1"), workers).join();
-            assertFalse(output.getAll().contains("worker-1"));
             Executable call = () -> guard.consume("worker", UUID.randomUUID().toString(),
                     (connection, c) -> CompletableFuture.runAsync(() -> World.add(source, account, 1), workers).join());
             if (listed.equals("none")) {
@@ -348,7 +316,6 @@ class EscapeTest {
             } else {
                 assertDoesNotThrow(call);
             }
-            assertEquals(!listed.contains("worker-"), output.getAll().contains("thread 'worker-1' changes data"));
             assertTrue(workers.submit(() -> guard.consume("worker", UUID.randomUUID().toString(),
                     (connection, c) -> World.add(source, account, 10))).get());
         } finally {
@@ -358,39 +325,8 @@ class EscapeTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"own, true", "bank-a, false"})
-    void theWriteOfATaskFlagsTheRollbackOfItsOrigin(String bean, boolean guarded, CapturedOutput output) throws Exception {
-        List<String> decorated = new CopyOnWriteArrayList<>();
-        ThreadPoolTaskExecutor executor = new ThreadPoolTaskExecutor();
-        executor.setTaskDecorator(task -> decorated.add("task") ? task : null);
-        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, false, true)
-                .andThen(c -> c.registerBean(ThreadPoolTaskExecutor.class, () -> executor)))) {
-            DataSource source = context.getBean(bean, DataSource.class);
-            Runnable write = () -> executor.submitCompletable(() -> World.add(source, account, 1)).join();
-            TransactionTemplate outside = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
-            outside.setPropagationBehavior(TransactionDefinition.PROPAGATION_NOT_SUPPORTED);
-            runAndFail(context, () -> outside.executeWithoutResult(status -> write.run()));
-            assertFalse(output.getAll().contains("changes data"));
-            run(context, write);
-            assertFalse(FLAG.matcher(output.getAll()).find());
-            if (guarded) {
-                Guard guard = Guard.unsigned(source);
-                guard.createTable();
-                assertThrows(ArithmeticException.class, () -> guard.consume("task", UUID.randomUUID().toString(), (c, call) -> {
-                    write.run();
-                    throw new ArithmeticException();
-                }));
-            } else {
-                runAndFail(context, write);
-            }
-            assertFlagged(output);
-        }
-        assertEquals(3, decorated.size());
-    }
-
-    @ParameterizedTest
     @CsvSource({"true, false", "true, true", "false, false", "false, true"})
-    void theServerReportsTheWriteOfAWorkersQuery(boolean postgresql, boolean refuses, CapturedOutput output) throws Exception {
+    void theServerReportsTheWriteOfAWorkersQuery(boolean postgresql, boolean refuses) throws Exception {
         String url = postgresql ? POSTGRESQL : MARIADB;
         String call = createFunction(url);
         try (ConfigurableApplicationContext context =
@@ -409,28 +345,14 @@ class EscapeTest {
                         text -> leaveStatementOpen(source, text),
                         text -> local.executeWithoutResult(status -> sql.queryForList(text)))) {
                     for (String text : List.of("select 1", call)) {
-                        int start = output.getOut().length();
                         runAndFail(context, () -> assertEquals(refuses && text.equals(call), CompletableFuture.runAsync(
                                 () -> query.accept(text), task -> new Thread(task).start())
                                 .handle((none, e) -> e != null).join()));
-                        assertEquals(!refuses && text.equals(call), FLAG.matcher(output.getOut().substring(start)).find(), bean);
                     }
                 }
             }
         }
         assertEquals(refuses ? 0 : 12, World.balance(url, account));
-    }
-
-    @Test
-    void aQueryOfAWorkerThatIsNotCheckedCausesOneWarning(CapturedOutput output) {
-        try (ConfigurableApplicationContext context = start(c -> { })) {
-            JdbcTemplate sql = new JdbcTemplate(context.getBean("bank-b", DataSource.class));
-            for (String query : List.of("select 1", "select row_count()", "select row_count()")) {
-                run(context, () -> CompletableFuture.runAsync(() -> sql.queryForList(query), task -> new Thread(task).start())
-                        .join());
-                assertEquals(query.equals("select 1") ? 1 : 2, output.getAll().split("Not every query of worker").length);
-            }
-        }
     }
 
     @ParameterizedTest
@@ -502,8 +424,8 @@ class EscapeTest {
     }
 
     @Test
-    void aWriteThatCloseWasMeantToDiscardCausesAWarning(CapturedOutput output) throws Exception {
-        try (ConfigurableApplicationContext context = start(c -> { })) {
+    void theDiagnosticsFindAWriteThatCloseWasMeantToDiscard(CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(c -> { }, "assent.refused=payloads", "logging.level.assent=debug")) {
             for (String sql : List.of("select 1", "update account set balance = 1 where id = " + account)) {
                 run(context, () -> assertDoesNotThrow(() -> {
                     try (Connection connection = context.getBean("bank-b", DataSource.class).getConnection()) {
@@ -514,23 +436,6 @@ class EscapeTest {
                 assertEquals(sql.startsWith("update"), output.getAll().contains("is closed after setAutoCommit(false)"));
             }
         }
-    }
-
-    @Test
-    void anUpdatableRowOfASuspendedTransactionCausesAWarning(CapturedOutput output) throws Exception {
-        try (ConfigurableApplicationContext context = start(c -> { })) {
-            TransactionTemplate inner = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
-            inner.setPropagationBehavior(TransactionTemplate.PROPAGATION_REQUIRES_NEW);
-            runAndFail(context, () -> new JdbcTemplate(context.getBean("bank-b", DataSource.class)).query(
-                    connection -> connection.prepareStatement("select id, balance from account where id = " + account,
-                            ResultSet.TYPE_FORWARD_ONLY, ResultSet.CONCUR_UPDATABLE),
-                    (ResultSet row) -> inner.executeWithoutResult(status -> assertDoesNotThrow(() -> {
-                        row.updateLong("balance", 1);
-                        row.updateRow();
-                    }))));
-        }
-        assertTrue(output.getAll().contains("a ResultSet of a suspended transaction"));
-        assertEquals(List.of(0L, 0L), World.balances(account));
     }
 
     @ParameterizedTest
@@ -706,18 +611,6 @@ class EscapeTest {
         assertTrue(output.getAll().contains("has the option transactionReplay"));
     }
 
-    @Test
-    void aUnitOnARouterOfAnotherKindCausesAWarning(CapturedOutput output) {
-        start(context -> context.registerBean(EntityManagerFactory.class, () -> Transfers.createUnit(
-                factory -> factory.setJtaDataSource(new AbstractDriverBasedDataSource() {
-                    @Override
-                    protected Connection getConnectionFromDriver(Properties ignored) throws SQLException {
-                        return context.getBean(key.get(), DataSource.class).getConnection();
-                    }
-                }), Map.of("hibernate.dialect", "org.hibernate.dialect.PostgreSQLDialect")))).close();
-        assertTrue(output.getAll().contains("Extend AbstractRoutingDataSource"));
-    }
-
     private void addRouter(GenericApplicationContext context) {
         context.registerBean("router", Router.class, () -> {
             Router router = new Router();
@@ -748,7 +641,7 @@ class EscapeTest {
     }
 
     @Test
-    void hibernateWritesAnEntityOnlyToItsOrigin(CapturedOutput output) throws Exception {
+    void hibernateWritesAnEntityOnlyToItsOrigin() throws Exception {
         int other = World.openAccount(POSTGRESQL);
         try (ConfigurableApplicationContext context = start(c -> {
             addRouter(c);
@@ -798,29 +691,6 @@ class EscapeTest {
                 key.set("bank-b");
                 Hibernate.initialize(entities.getReference(Account.class, account));
             });
-            Method update = ReflectionUtils.findMethod(Session.class, "update", Object.class);
-            if (update != null) { // Hibernate 7 lacks it
-                for (String later : List.of("bank-a", "bank-b")) {
-                    runAndFail(context, () -> {
-                        key.set("bank-a");
-                        Account detached = entities.find(Account.class, account);
-                        entities.clear();
-                        key.set(later);
-                        ReflectionUtils.invokeMethod(update, entities.unwrap(Session.class), detached);
-                    });
-                    assertEquals(later.equals("bank-b"), output.getAll().contains("updates a row of another database"));
-                }
-            }
-            for (String later : List.of("bank-a", "replica", "bank-b")) {
-                run(context, () -> {
-                    key.set("bank-a");
-                    entities.find(Account.class, other);
-                    Account lazy = entities.getReference(Account.class, account);
-                    key.set(later);
-                    Hibernate.initialize(lazy);
-                });
-                assertEquals(later.equals("bank-b"), output.getAll().contains("before a lazy association was loaded"), later);
-            }
         }
         assertEquals(List.of(-5L, 7L), World.balances(account));
         assertEquals(1, World.balance(POSTGRESQL, other));

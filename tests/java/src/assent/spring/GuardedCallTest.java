@@ -15,12 +15,9 @@ import assent.test.World;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.SQLException;
 import java.sql.Savepoint;
-import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
-import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -274,25 +271,5 @@ class GuardedCallTest {
                 new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::setRollbackOnly);
             }
         });
-    }
-
-    @ParameterizedTest
-    @ValueSource(strings = {"select 1", "update account set balance = balance where false"})
-    void aWriteWithAnotherManagerCausesAWarning(String sql) throws Exception {
-        List<String> warnings = new ArrayList<>();
-        Logger log = Logger.getLogger("assent.spring");
-        World.openAccount(POSTGRESQL);
-        try (ConfigurableApplicationContext context = StarterTest.start(OutboxFixture.OwnPool.class,
-                "assent.nodes=" + World.NODES,
-                "logging.level.assent.spring=warn", "assent.datasources.bank-b.url=" + MARIADB,
-                "assent.datasources.bank-b.username=assent", "assent.datasources.bank-b.password=" + World.PASSWORD)) {
-            log.setFilter(one -> warnings.add(one.getMessage() + Arrays.toString(one.getParameters())));
-            DataSource other = context.getBean("dataSource", DataSource.class);
-            deliverTwice(context.getBean("bank-b", DataSource.class), (connection, call) -> new TransactionTemplate(
-                    new JdbcTransactionManager(other)).executeWithoutResult(status -> new JdbcTemplate(other).execute(sql)));
-        } finally {
-            log.setFilter(null);
-        }
-        assertEquals(sql.startsWith("update"), warnings.toString().contains("another transaction manager"), warnings.toString());
     }
 }

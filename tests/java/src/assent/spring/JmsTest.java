@@ -18,13 +18,10 @@ import jakarta.transaction.RollbackException;
 import jakarta.transaction.Transaction;
 import java.net.URI;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.logging.Logger;
 import org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -40,8 +37,6 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /** JMS sessions with local transactions, and local habits in a JTA transaction. */
 class JmsTest {
-    private static final Logger LOG = Logger.getLogger("assent.jta");
-    private static final List<String> WARNINGS = new CopyOnWriteArrayList<>();
     private static ConfigurableApplicationContext context;
     private static ConnectionFactory factory;
 
@@ -57,12 +52,10 @@ class JmsTest {
                 "assent.datasources.bank-b.url=" + World.MARIADB, "assent.datasources.bank-b.username=assent",
                 "assent.datasources.bank-b.password=" + World.PASSWORD);
         factory = context.getBean(JmsTemplate.class).getConnectionFactory();
-        LOG.setFilter(one -> WARNINGS.add(one.getMessage() + Arrays.toString(one.getParameters())));
     }
 
     @AfterAll
     static void stopApplication() {
-        LOG.setFilter(null);
         context.close();
     }
 
@@ -115,11 +108,9 @@ class JmsTest {
             throw new ArithmeticException();
         }));
         local.executeWithoutResult(status -> jms.convertAndSend(queue, "committed"));
-        assertTrue(WARNINGS.stream().noneMatch(one -> one.contains("closed without commit()")), WARNINGS::toString);
         try (JMSContext left = factory.createContext(Session.SESSION_TRANSACTED)) {
             left.createProducer().send(left.createQueue(queue), "left");
         }
-        assertTrue(WARNINGS.toString().contains("closed without commit()"), WARNINGS::toString);
         assertQueued("committed");
     }
 
@@ -137,17 +128,7 @@ class JmsTest {
     }
 
     @Test
-    void aRequestThatWaitsForItsReplyInATransactionIsReported() throws Exception {
-        AssentJta jta = context.getBean(AssentJta.class);
-        jms.setReceiveTimeout(JmsTemplate.RECEIVE_TIMEOUT_NO_WAIT);
-        jta.begin();
-        jms.sendAndReceive(queue, session -> session.createTextMessage("quote"));
-        jta.rollback();
-        assertTrue(WARNINGS.toString().contains("waits for a JMS reply"), WARNINGS::toString);
-    }
-
-    @Test
-    void aSessionThatPrecedesItsTransactionIsReported() throws Exception {
+    void aSessionThatPrecedesItsTransactionTakesNoPartInIt() throws Exception {
         AssentJta jta = context.getBean(AssentJta.class);
         try (Connection connection = factory.createConnection()) {
             Session session = connection.createSession();
@@ -155,10 +136,8 @@ class JmsTest {
             producer.send(session.createTextMessage("before"));
             jta.begin();
             jms.convertAndSend(queue, "joined");
-            boolean hasWarnedEarly = WARNINGS.toString().contains("precedes its transaction");
             producer.send(session.createTextMessage("apart"));
             jta.rollback();
-            assertTrue(!hasWarnedEarly && WARNINGS.toString().contains("precedes its transaction"), WARNINGS::toString);
         }
         assertQueued("before", "apart");
     }

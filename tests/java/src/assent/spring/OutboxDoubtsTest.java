@@ -1,14 +1,13 @@
 package assent.spring;
 
 import static assent.test.World.CLIENT;
-import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
-import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentException;
+import assent.spring.diagnostics.DiagnosticsConfiguration;
 import assent.test.World;
 import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
@@ -37,7 +36,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.context.ConfigurableApplicationContext;
-import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
@@ -56,9 +55,10 @@ class OutboxDoubtsTest extends OutboxFixture {
     void aMessageThatCommitsAfterACheckedExceptionCanBeRefused() throws Exception {
         DataSource source = World.plain(POSTGRESQL);
         Outbox outbox = new Outbox(CLIENT, "bank-a", source);
-        try (GenericApplicationContext context = new GenericApplicationContext()) {
+        try (AnnotationConfigApplicationContext context = new AnnotationConfigApplicationContext()) {
             context.getEnvironment().getPropertySources()
                     .addFirst(new MapPropertySource("test", Map.of("assent.refused", "checked-exceptions")));
+            context.register(DiagnosticsConfiguration.class);
             context.refresh();
             outbox.setApplicationContext(context);
             for (boolean isDeclared : List.of(false, true)) {
@@ -228,23 +228,6 @@ class OutboxDoubtsTest extends OutboxFixture {
         assertEquals(!rollsBack, warnings.toString().contains("no row of account"), warnings.toString());
     }
 
-    @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void lastvalAfterAMessageCausesAWarning(boolean sendsLast) {
-        assertEquals(sendsLast, collectWarnings(OwnPool.class, "bank-a", (pool, outbox) -> {
-            JdbcTemplate jdbc = new JdbcTemplate(pool);
-            jdbc.execute("create sequence if not exists receipt start 1000000");
-            commit(new JdbcTransactionManager(pool), () -> {
-                outbox.send(url, null, 1);
-                jdbc.execute("select nextval('receipt')");
-                if (sendsLast) {
-                    outbox.send(url, null, 2);
-                }
-                assertEquals(sendsLast, jdbc.queryForObject("select LASTVAL()", Long.class) < 1000000);
-            });
-        }).toString().contains("lastval() follows"));
-    }
-
     @Test
     void aCaughtErrorOfTheMetadataCausesAWarning() {
         assertWarning("has caught an SQL error", OwnPool.class, "bank-a",
@@ -264,27 +247,6 @@ class OutboxDoubtsTest extends OutboxFixture {
                 }));
     }
 
-    @ParameterizedTest
-    @ValueSource(strings = {"analyze table account", "/*!40000 alter table account enable keys */", "check table account"})
-    void aMessageThatDdlHasCommittedCausesAWarning(String sql) {
-        assertWarning("a procedure or DDL has committed", OwnMariadbPool.class, "bank-b",
-                (pool, outbox) -> assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
-                    outbox.send(url, null, 1);
-                    new JdbcTemplate(pool).execute(sql);
-                    throw new ArithmeticException();
-                })));
-    }
-
-    @Test
-    void aMessageThatAScriptHasCommittedCausesAWarning() {
-        assertWarning("a procedure or DDL has committed", OwnMariadbPool.class, "bank-b",
-                (pool, outbox) -> assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
-                    outbox.send(url, null, 1);
-                    new JdbcTemplate(pool).execute("select 1; analyze table account");
-                    throw new ArithmeticException();
-                })));
-    }
-
     @Test
     void anErrorThatAListenerCatchesCausesAWarning() {
         assertWarning("has caught an SQL error", OwnPool.class, "bank-a",
@@ -292,14 +254,5 @@ class OutboxDoubtsTest extends OutboxFixture {
                     outbox.send(url, null, 1);
                     new FutureTask<>(() -> new JdbcTemplate(pool).update("delete from missing")).run();
                 })));
-    }
-
-    @Test
-    void aMessageThatNoManagerCommitsCausesAWarning() {
-        assertWarning("no transaction manager commits", OwnPool.class, "bank-a",
-                (pool, outbox) -> commit(new JdbcTransactionManager(World.plain(MARIADB)), () -> {
-                    assertDoesNotThrow(() -> DataSourceUtils.getConnection(pool).setAutoCommit(false));
-                    outbox.send(url, null, 1);
-                }));
     }
 }

@@ -103,16 +103,19 @@ abstract class OutboxFixture {
         run(manager, TransactionDefinition.PROPAGATION_REQUIRED, true, work);
     }
 
+    /** It loads the diagnostics, and includes the findings that they do not refuse. */
     static List<String> collectWarnings(Class<?> pool, String resource, BiConsumer<DataSource, Outbox> work) {
         List<String> warnings = new ArrayList<>();
-        List<Logger> logs = List.of(Logger.getLogger("assent.spring"), Logger.getLogger("assent.jta"));
+        List<Logger> logs = List.of(Logger.getLogger("assent.spring"), Logger.getLogger("assent.jta"),
+                Logger.getLogger("assent.diagnostics"));
         try (ConfigurableApplicationContext context = StarterTest.start(pool, "assent.nodes=" + World.NODES,
-                "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn", "logging.level.assent.jta=warn")) {
-            logs.forEach(log -> log.setFilter(one -> warnings.add(one.getMessage() + Arrays.toString(one.getParameters()))));
+                "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn", "logging.level.assent.jta=warn",
+                "assent.outbox-unlocked=fail", "logging.level.assent.diagnostics=debug")) {
+            logs.forEach(log -> log.setFilter(one -> !warnings.add(one.getMessage() + Arrays.toString(one.getParameters()))));
             work.accept(context.getBean(DataSource.class), context.getBean(Outbox.class));
         } finally {
             logs.forEach(log -> log.setFilter(null));
         }
-        return warnings;
+        return warnings.stream().distinct().toList();
     }
 }

@@ -38,11 +38,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
-import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.DirectFieldAccessor;
-import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
@@ -217,33 +213,5 @@ class OutboxOrderTest {
         Guard guard = Guard.unsigned(World.plain(moved));
         assertEquals("[public]", collectWarnings("assent.client", () -> assertDoesNotThrow(guard::createTable)));
         World.sql(POSTGRESQL).execute("drop schema moved cascade");
-    }
-
-    @ParameterizedTest
-    @ValueSource(booleans = {true, false})
-    void aMessageThatOvertakesThatOfItsCallerCausesAWarning(boolean hasSameKey) {
-        assertEquals(hasSameKey, collectWarnings("assent.spring", () -> template.executeWithoutResult(outer -> {
-            outbox.send(url, hasSameKey ? key : null, 1);
-            template.executeWithoutResult(inner -> outbox.send(url, key, 2));
-        })).contains("overtakes the caller's"));
-    }
-
-    @ParameterizedTest
-    @CsvSource({"'', '', true", "/other, '', false", "'', other, false"})
-    void aKeyInTheOutboxesOfTwoDatabasesCausesAWarning(String path, String suffix, boolean warns) {
-        Outbox other = new Outbox(CLIENT, "bank-b", second);
-        assertEquals(warns, collectWarnings("assent.client", () -> template.executeWithoutResult(status -> {
-            outbox.send(url, key, 1);
-            outbox.send(url, key, 2);
-            other.send(url + path, key + suffix, 3);
-            status.setRollbackOnly();
-        })).contains("outboxes of two databases"));
-    }
-
-    @ParameterizedTest
-    @ValueSource(strings = {"SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "session sql_notes = 1"})
-    void anIsolationLevelThatComesTooLateCausesAWarning(String setting) {
-        assertEquals(setting.contains("LEVEL"), collectWarnings("assent.jta", () -> template.executeWithoutResult(status ->
-                new JdbcTemplate(second).execute("SET " + setting))).contains("keeps its level"));
     }
 }

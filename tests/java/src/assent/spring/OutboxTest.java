@@ -410,20 +410,6 @@ class OutboxTest extends OutboxFixture {
     }
 
     @Test
-    void aMethodThatFailsInAnEndedTransactionIsReported() {
-        String warnings = collectWarnings(ManagedPool.class, "bank-a", (pool, outbox) -> {
-            PlatformTransactionManager manager = ManagedPool.manager;
-            commit(manager, () -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void afterCompletion(int outcome) {
-                    run(manager, TransactionDefinition.PROPAGATION_REQUIRED, false, () -> outbox.send(url, key, 1));
-                }
-            }));
-        }).toString();
-        assertEquals(!SpringVersion.getVersion().startsWith("6.0."), warnings.contains("that had ended"), warnings);
-    }
-
-    @Test
     void aMessageOfAGuardedTryWaitsForItsTransaction() throws Exception {
         DataSource source = World.plain(POSTGRESQL);
         Outbox outbox = new Outbox(CLIENT, "bank-a", source);

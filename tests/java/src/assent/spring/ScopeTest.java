@@ -5,7 +5,6 @@ import static assent.test.World.POSTGRESQL;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -188,31 +187,21 @@ class ScopeTest {
     @ParameterizedTest
     @CsvSource({"0, true, ''", "1, false, ''", "0, false, own"})
     @ExtendWith(OutputCaptureExtension.class)
-    void aJtaMethodCoversThePoolOfItsGuard(int side, boolean autoCommit, String outside, CapturedOutput output) throws Exception {
+    void aJtaMethodCoversThePoolOfItsGuard(int side, boolean autoCommit, String outside) throws Exception {
         HikariDataSource pool = createPool(side);
         pool.setAutoCommit(autoCommit);
         try (ConfigurableApplicationContext context = describe()
                 .initializers((GenericApplicationContext c) -> c.registerBean("own", DataSource.class, () -> pool))
-                .properties("assent.outside-datasources=" + outside, "logging.level.assent=warn").run()) {
+                .properties("assent.outside-datasources=" + outside).run()) {
             Stack stack = new Stack("own", URLS.get(side), context.getBean("own", DataSource.class),
                     context.getBean(PlatformTransactionManager.class), null);
             assertEquals(List.of(1L, 0L, 0L), runMethods(stack, Way.JDBC_TEMPLATE, "REQUIRED"));
-            assertFalse(output.getAll().contains("outside its transaction"), output.getAll());
             checkSeparateMethods(stack, Way.JDBC_TEMPLATE);
-            assertTrue(output.getAll().contains("outside its transaction"), output.getAll());
             int account = World.openAccount(stack.url);
             assertThrows(UnexpectedRollbackException.class, () -> run(stack.manager, false, () -> assertThrows(SQLException.class,
                     () -> Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(), (connection, call) ->
                             nestMethods(stack, List.of("REQUIRED"), true, () -> World.add(stack.source, account, 1))))));
             assertEquals(0, World.balance(stack.url, account));
-            if (!autoCommit && outside.isEmpty()) {
-                Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(), (connection, call) -> {
-                    try (Connection second = stack.source.getConnection()) {
-                        stack.credit(Way.CONNECTION, second, account);
-                    }
-                });
-                assertTrue(output.getAll().contains("was never committed"), output.getAll());
-            }
             assertEquals(0, pool.getHikariPoolMXBean().getActiveConnections());
         }
     }
@@ -243,11 +232,11 @@ class ScopeTest {
     @ParameterizedTest
     @CsvSource({"0, own", "1, own", "0, local", "1, local", "0, bank-a", "1, bank-b"})
     @ExtendWith(OutputCaptureExtension.class)
-    void aMethodThatLosesItsLevelOrLockCausesAWarning(int side, String name, CapturedOutput output) throws Exception {
+    void theDiagnosticsFindAMethodThatLosesItsLevelOrLock(int side, String name, CapturedOutput output) throws Exception {
         try (HikariDataSource pool = createPool(side); ConfigurableApplicationContext context = (name.equals("local")
                 ? new SpringApplicationBuilder(StarterTest.Bare.class) : describe())
                 .initializers((GenericApplicationContext c) -> c.registerBean("own", DataSource.class, () -> pool))
-                .properties("assent.nodes=" + World.NODES, "logging.level.assent=warn").run()) {
+                .properties("assent.nodes=" + World.NODES, "assent.refused=payloads", "logging.level.assent=debug").run()) {
             DataSource source = context.getBean(name.equals("local") ? "own" : name, DataSource.class);
             TransactionManager owner = name.equals("local") ? new JdbcTransactionManager(source)
                     : context.getBean(PlatformTransactionManager.class);
@@ -285,49 +274,12 @@ class ScopeTest {
                         connection.close();
                         throw new SQLException("a pool of assent keeps its connection");
                     }));
-            assertFalse(output.getAll().contains("was never committed"), output.getAll());
         }
     }
 
     private static void consume(Stack stack, String propagation, Runnable method) throws SQLException {
         Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(),
                 (connection, call) -> nestMethods(stack, List.of(propagation), false, method));
-    }
-
-    @ParameterizedTest
-    @CsvSource({"true, listener", "false, listener", "false, NOT_SUPPORTED"})
-    @ExtendWith(OutputCaptureExtension.class)
-    void aLostWriteOfAnEffectCausesAWarning(boolean hasJta, String place, CapturedOutput output) throws Exception {
-        HikariDataSource pool = createPool(0);
-        pool.setAutoCommit(false);
-        String name = place + hasJta; // a process warns once for each bean
-        try (ConfigurableApplicationContext context = (hasJta ? describe() : new SpringApplicationBuilder(StarterTest.Bare.class))
-                .initializers((GenericApplicationContext c) -> c.registerBean(name, DataSource.class, () -> pool))
-                .properties("assent.nodes=" + World.NODES, "logging.level.assent=warn").run()) {
-            DataSource source = context.getBean(name, DataSource.class);
-            Stack stack = new Stack(name, POSTGRESQL, source,
-                    hasJta ? context.getBean(PlatformTransactionManager.class) : new JdbcTransactionManager(source), null);
-            int account = World.openAccount(POSTGRESQL);
-            Runnable write = () -> World.add(source, account, 1);
-            assertEquals(List.of(1L, 0L, 1L), runMethods(stack, Way.JDBC_TEMPLATE, "REQUIRES_NEW"));
-            assertFalse(output.getAll().contains("was never committed"), output.getAll());
-            if (place.equals("listener")) {
-                consume(stack, "SUPPORTS", () -> runInPhase("afterCompletion", null, write));
-            } else {
-                consume(stack, place, write);
-            }
-            assertTrue(output.getAll().contains("was never committed"), output.getAll());
-            for (boolean writes : List.of(false, true)) {
-                consume(stack, "REQUIRES_NEW", () -> {
-                    if (writes) {
-                        write.run();
-                    }
-                    assertThrows(DataAccessException.class, () -> new JdbcTemplate(source).execute("select 1 / 0"));
-                });
-                assertEquals(writes, output.getAll().contains("caught an SQL error"), output.getAll());
-            }
-            assertEquals(0, World.balance(POSTGRESQL, account));
-        }
     }
 
     @ParameterizedTest
@@ -597,22 +549,6 @@ class ScopeTest {
         } else if (phase.equals("rollback")) {
             rollBack.run();
         }
-    }
-
-    @Test
-    @ExtendWith(OutputCaptureExtension.class)
-    void aListenerThatChangesAnEntityOfTheViewGetsAWarning(CapturedOutput output) {
-        Stack stack = listJtaStacks().findFirst().orElseThrow();
-        TransactionTemplate separate = new TransactionTemplate(manager);
-        separate.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
-        try (ConfigurableApplicationContext logging = describe().properties("logging.level.assent.spring=warn").run()) {
-            inView(stack, true, () -> {
-                Account shown = stack.load(World.openAccount(stack.url));
-                new TransactionTemplate(manager).executeWithoutResult(outer -> runInPhase("afterCompletion", null,
-                        () -> separate.executeWithoutResult(status -> shown.balance = 5)));
-            });
-        }
-        assertTrue(output.getAll().contains("has changed an entity of the request"), output.getAll());
     }
 
     /** The outer transaction has not joined the view, because that has an earlier change. */

@@ -15,7 +15,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 /** JTA keeps a timeout on its thread, whereas that of Spring belongs to one transaction. */
 class TimeoutTest {
     @Test
-    void aTimeoutAppliesNeitherToALaterNorToAnInnerTransaction() {
+    void aLongTimeoutAppliesToAnInnerTransactionButNotToALaterOne() {
         try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
                 "assent.transaction-timeout=100ms", "assent.datasources.bank-a.url=" + World.POSTGRESQL,
                 "assent.datasources.bank-a.username=assent", "assent.datasources.bank-a.password=" + World.PASSWORD)) {
@@ -25,10 +25,10 @@ class TimeoutTest {
             plain.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
             patient.executeWithoutResult(status -> { });
             awaitTimeout(plain);
-            patient.executeWithoutResult(status -> {
-                awaitTimeout(plain);
-                assertFalse(status.isRollbackOnly());
-            });
+            patient.executeWithoutResult(outer -> plain.executeWithoutResult(inner -> {
+                assertDoesNotThrow(() -> Thread.sleep(300));
+                assertFalse(inner.isRollbackOnly());
+            }));
         }
     }
 

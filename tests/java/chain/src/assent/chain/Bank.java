@@ -1,7 +1,5 @@
 package assent.chain;
 
-import assent.spring.web.AssentFeignCapability;
-import feign.AsyncFeign;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
@@ -20,7 +18,6 @@ import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.web.client.RestTemplateBuilder;
 import org.springframework.cloud.openfeign.EnableFeignClients;
 import org.springframework.cloud.openfeign.FeignClient;
-import org.springframework.cloud.openfeign.support.SpringMvcContract;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.http.HttpStatus;
@@ -274,12 +271,6 @@ public class Bank {
                 }
                 case "scoped" -> context.getBean("scoped", RestTemplate.class).postForEntity(to, "", String.class);
                 case "product" -> context.getBean("product", RestOperations.class).postForEntity(to, "", String.class);
-                case "both-replaced" -> builder.interceptors(own).customizers(template -> { }).build()
-                        .postForEntity(to, "", String.class);
-                case "cleared" -> context.getBean(RestClient.Builder.class).requestInterceptors(List::clear).build().post()
-                        .uri(to).retrieve().toBodilessEntity();
-                case "async-feign" -> AsyncFeign.builder().addCapability(context.getBean(AssentFeignCapability.class))
-                        .contract(new SpringMvcContract()).target(Remote.class, "http://replaced-by-the-argument").post(to);
                 case "builder" -> context.getBean(RestClient.Builder.class).build().post().uri(to).retrieve().toBodilessEntity();
                 case "client" -> context.getBean(RestClient.class).post().uri(to).retrieve().toBodilessEntity();
                 case "template" -> context.getBean("template", RestTemplate.class).postForEntity(to, null, String.class);

@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.CLIENT;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
@@ -88,11 +88,11 @@ class CachesTest {
         try (Service s = start("annotations")) {
             Prices prices = s.context.getBean(Prices.class);
             assertEquals(prices.find(), prices.find());
-            assertWarns(s, WARNING, joinAndWrite(s, prices::forget));
-            assertWarns(s, WARNING, joinAndWrite(s, prices::find));
-            assertWarns(s, WARNING, joinAndWrite(s,
+            assertFinds(s, WARNING, joinAndWrite(s, prices::forget));
+            assertFinds(s, WARNING, joinAndWrite(s, prices::find));
+            assertFinds(s, WARNING, joinAndWrite(s,
                     () -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_NOT_SUPPORTED, prices::forget)));
-            assertWarns(s, null, joinAndWrite(s, () -> { }));
+            assertFinds(s, null, joinAndWrite(s, () -> { }));
         }
     }
 
@@ -100,7 +100,7 @@ class CachesTest {
     @ValueSource(strings = {"kept", "bean", "final"})
     void aCacheWhoseUseCannotBeSeenCountsForEveryRequest(String kind) {
         try (Service s = start(kind)) {
-            assertWarns(s, WARNING, joinAndWrite(s, () -> { }));
+            assertFinds(s, WARNING, joinAndWrite(s, () -> { }));
         }
     }
 }

@@ -77,7 +77,7 @@ final class CallerChecks {
                     store(() -> assertRefused("missing", () -> s.jdbc().update("delete from missing"))), 0)));
             for (int checks : List.of(1, 0)) {
                 Service.connect(s.database).execute("create or replace table card (id int primary key)");
-                LateCommitChecks.assertWarns(s, checks == 0 ? "unique_checks" : null,
+                LateCommitChecks.assertFinds(s, checks == 0 ? "unique_checks" : null,
                         () -> s.run(true, () -> failInsert(s.jdbc()::execute, checks)));
             }
         }
@@ -90,7 +90,7 @@ final class CallerChecks {
         DataSource pool = s.jdbc().getDataSource();
         for (String use : List.of("connection", "guard", "driver")) {
             boolean isStale = !use.equals("connection");
-            LateCommitChecks.assertWarns(s, isStale ? "older snapshot" : null, () -> s.run(true, () -> {
+            assertEquals(isStale ? 1 : 0, Findings.collect("older snapshot", () -> s.run(true, () -> {
                 int account = openAccount(s.database);
                 s.jta.setTransactionIsolation(Connection.TRANSACTION_REPEATABLE_READ);
                 try (Connection connection = pool.getConnection()) {
@@ -103,7 +103,7 @@ final class CallerChecks {
                 s.stock.runScripted(account, 0, 0);
                 assertEquals(isStale ? 0 : -1,
                         s.jdbc().queryForObject("select balance from account where id = ?", Integer.class, account), use);
-            }));
+            })).size(), use);
         }
     }
 }

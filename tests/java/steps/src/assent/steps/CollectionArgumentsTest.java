@@ -51,8 +51,8 @@ class CollectionArgumentsTest {
             c.registerBean(StepTester.class);
         })) {
             for (Collection<String> names : List.of(List.of("a"), Set.of("a"))) {
-                assertEquals(names instanceof Set, StepsTest.collectWarnings("assent.spring", "This may be",
-                        () -> context.getBean(StepTester.class).rollBack(() -> context.getBean(Labels.class)
+                assertEquals(names instanceof Set, Findings.collect(() -> context.getBean(StepTester.class)
+                        .rollBack(() -> context.getBean(Labels.class)
                                 .add(Map.of("names", names), Set.of("a")))).toString().contains("loses that it is a set"));
             }
         }

@@ -81,7 +81,7 @@ abstract class CompletionChecks extends LibraryFixture {
         AbstractPlatformTransactionManager manager = s.context.getBean(AbstractPlatformTransactionManager.class);
         manager.setGlobalRollbackOnParticipationFailure(false);
         try {
-            assertTrue(StepsTest.collectWarnings("assent.jta", "This may be", () -> join(() -> s.run(true, write))).toString()
+            assertTrue(Findings.collect(() -> join(() -> s.run(true, write))).toString()
                     .contains("globalRollbackOnParticipationFailure"));
         } finally {
             manager.setGlobalRollbackOnParticipationFailure(true);

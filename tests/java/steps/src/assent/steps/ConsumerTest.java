@@ -4,7 +4,6 @@ import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -204,12 +203,6 @@ class ConsumerTest {
             return true;
         }
 
-        public void consumeWithEach(String id, Guard.Effect... effects) throws SQLException {
-            for (Guard.Effect effect : effects) {
-                guard.consume("credits", id, effect);
-            }
-        }
-
         public void consumeLines(String id, int... accounts) throws SQLException {
             for (int account : accounts) {
                 guard.consume("credits", id, (connection, call) -> credit(account));
@@ -334,13 +327,13 @@ class ConsumerTest {
         }
 
         void expectSilence(int account, int balance, Code listener) {
-            assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> assertEquals(null, deliver(listener))));
+            assertEquals(List.of(), Findings.collect(() -> assertEquals(null, deliver(listener))));
             assertEquals(balance, readBalance(database, account));
         }
 
         void expectReport(String text, Code listener) {
             Throwable[] error = new Throwable[1];
-            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> error[0] = deliver(listener));
+            List<String> warnings = Findings.collect(() -> error[0] = deliver(listener));
             String causes = "";
             for (Throwable each = error[0]; each != null; each = each.getCause()) {
                 causes += each.getMessage();
@@ -439,13 +432,9 @@ class ConsumerTest {
                 consumer.consumeBatch(credit, credit);
                 consumer.consumeBatch(credit, creditEntity, creditEntity);
             });
-            new Trial(consumer, database, false).expectReport("a message in a batch", () -> {
-                consumer.consume(createId(), credit, NOTHING);
-                consumer.consumeBatch(credit, NOTHING, credit);
-            });
             for (boolean isRetry : List.of(false, true)) {
                 String id = createId();
-                assertEquals(isRetry, collectWarnings("assent.spring", "This may be", () -> deliver(() -> consumer.consumeInOwn(
+                assertEquals(isRetry, Findings.collect(() -> deliver(() -> consumer.consumeInOwn(
                         List.of(id, isRetry ? id : new String(id)), NOTHING, credit))).toString().contains("finds its own row"));
             }
         }
@@ -477,14 +466,6 @@ class ConsumerTest {
             assertEquals(refuses ? 0 : hasJta ? 1 : 2, readBalance(database, account));
         }
 
-        void checkUnwatchedSource() {
-            int account = openAccount(database);
-            new Trial(consumer, database, false).expectReport("that is no bean", () -> consumer.consume(createId(), () -> {
-                new JdbcTemplate(new DriverManagerDataSource(database)).update(CREDIT, account);
-                throw new ArithmeticException();
-            }, NOTHING));
-        }
-
         void checkEndsByHand() {
             int account = openAccount(database);
             Code credit = () -> consumer.credit(account);
@@ -495,19 +476,6 @@ class ConsumerTest {
                     consumer.consumeByHand(account, actions);
                 }
             });
-            Trial warning = new Trial(consumer, database, false);
-            Map.of("credit commit credit rollback", "after it has committed", "credit restore", "setAutoCommit(true) commits")
-                    .forEach((actions, text) -> warning.expectReport(text, () -> {
-                        consumer.consume(createId(), credit, NOTHING);
-                        consumer.consumeByHand(account, actions);
-                    }));
-            warning.expectReport("an afterCommit callback of", () -> deliverInOwn(createId(), () -> {
-                credit.run();
-                consumer.afterCommit(() -> {
-                    throw new ArithmeticException();
-                });
-            }, NOTHING));
-            assertEquals(9, readBalance(database, account));
         }
 
         /** The first message makes the library watch the thread's connections, as a listener's container would. */
@@ -537,44 +505,19 @@ class ConsumerTest {
             assertTrue(assertThrows(SQLException.class, () -> Guard.unsigned(new DriverManagerDataSource(database))
                     .consume("credits", createId(), (connection, call) -> connection.close())).getMessage()
                     .contains("has closed the guard's connection"));
-            for (String body : database.equals(MARIADB) ? List.of("do 1", "rollback") : List.<String>of()) {
-                consumer.run("create or replace procedure decline() " + body);
-                assertEquals(body.equals("rollback"), collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
-                    consumer.consume(createId(), credit, NOTHING);
-                    deliverInOwn(createId(), () -> List.of(credit, () -> consumer.run("call decline()")).forEach(Shop::run),
-                            NOTHING);
-                })).toString().contains("a procedure or DDL has committed or rolled back"));
-            }
-            assertEquals(database.equals(MARIADB), collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
-                consumer.consume(createId(), credit, NOTHING);
-                assertThrows(ArithmeticException.class, () -> consumer.consumeAndFail("drop table if exists missing"));
-            })).toString().contains("consumeAndFail has gone on after a procedure or DDL"));
             for (String sql : database.equals(MARIADB) ? List.of("update account set balance = 1e30",
                     "insert into account select * from account") : List.<String>of()) {
                 Code fail = () -> assertThrows(DataAccessException.class, () -> consumer.run(sql + " where id = " + account));
                 for (List<Code> work : List.of(List.of(credit, fail), List.of(fail, credit))) {
-                    assertEquals(sql.startsWith("update") && work.get(1) == fail, collectWarnings("assent.spring", "This may be",
-                            () -> deliver(() -> {
+                    assertEquals(sql.startsWith("update") && work.get(1) == fail, Findings.collect(() -> deliver(() -> {
                                 consumer.consume(createId(), credit, NOTHING);
                                 deliverInOwn(createId(), () -> work.forEach(Shop::run), NOTHING);
                             })).toString().contains("the failure of its last write"));
                 }
-                Code refuseCommit = () -> TransactionSynchronizationManager.registerSynchronization(
-                        new TransactionSynchronization() {
-                            @Override
-                            public void beforeCommit(boolean readOnly) {
-                                throw new ArithmeticException();
-                            }
-                        });
-                assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
-                    consumer.consume(createId(), credit, NOTHING);
-                    assertThrows(ArithmeticException.class, () -> deliverInOwn(createId(),
-                            () -> List.of(credit, fail, refuseCommit).forEach(Shop::run), NOTHING));
-                })));
             }
             for (int checks : database.equals(MARIADB) ? List.of(1, 0) : List.<Integer>of()) {
                 consumer.run("create or replace table card (id int primary key)");
-                assertEquals(checks == 0, collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
+                assertEquals(checks == 0, Findings.collect(() -> deliver(() -> {
                     consumer.consume(createId(), credit, NOTHING);
                     deliverInOwn(createId(), () -> {
                         credit.run();
@@ -583,12 +526,12 @@ class ConsumerTest {
                 })).toString().contains("unique_checks"));
             }
             boolean isPostgresql = database.equals(POSTGRESQL);
-            String cause = isPostgresql ? "has caught an SQL error" : "with a fetch size";
-            new Trial(consumer, database, refuses && isPostgresql).expectReport(cause, () -> {
-                consumer.consume(createId(), credit, NOTHING);
-                consumer.consumeAndFailToFetch(credit, isPostgresql);
-            });
             if (isPostgresql) {
+                String cause = "has caught an SQL error";
+                expectReport(cause, () -> {
+                    consumer.consume(createId(), credit, NOTHING);
+                    consumer.consumeAndFailToFetch(credit, true);
+                });
                 expectReport(cause, () -> {
                     consumer.consume(createId(), credit, NOTHING);
                     consumer.consumeAndFailInDriver(credit);
@@ -596,7 +539,7 @@ class ConsumerTest {
             }
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = " + (refuses ? 1213 : 1020); // as after a deadlock or conflict
-            if (!isPostgresql && refuses) { // each refusal is reported, but only the first warning
+            if (!isPostgresql && refuses) {
                 expectReport("has caught an SQL error", () -> deliverInOwn(createId(), () -> {
                     credit.run();
                     assertThrows(DataAccessException.class, () -> consumer.run("signal sqlstate '25S03'")); // a reconnection
@@ -651,27 +594,12 @@ class ConsumerTest {
             });
             assertEquals(List.of(0L), Service.connect(database).queryForList(
                     "select token from assent_branch where xid = ? and branch like 'consumer:%'", Long.class, id));
-            String foreign = createId(); // as if another process had handled it
-            Service.connect(database).update("update assent_branch set xid = ? where xid = ?", foreign, id);
-            Trial warning = new Trial(consumer, database, false);
-            warning.expectReport("other code has handled", () -> consumer.consumeElsewhere(foreign, NOTHING));
-            warning.expectReport("other code has handled", () -> consumer.consumeWithEach(createId(),
-                    (connection, call) -> consumer.credit(account), (connection, call) -> consumer.creditEntity(account)));
             expectReport("path or body differs", () -> {
                 for (String path : List.of("/alice", "/alice", "/bob")) {
                     consumer.tryAt(id, path, account);
                 }
             });
             expectReport("one delivery enters", () -> consumer.consumeLines(createId(), account, openAccount(database)));
-        }
-
-        void checkLateChange() {
-            int account = openAccount(database);
-            new Trial(consumer, database, false).expectReport("after the commit", () -> consumer.consume(createId(), () -> {
-                consumer.credit(account);
-                consumer.publish(new Late(account));
-            }, NOTHING));
-            assertEquals(1, readBalance(database, account));
         }
     }
 
@@ -684,7 +612,8 @@ class ConsumerTest {
     @CsvSource({"postgresql, false, false", "mariadb, false, true", "postgresql, true, true", "mariadb, true, false"})
     void guardRowsAndWorkCommitTogether(String server, boolean hasJta, boolean refuses) {
         String database = server.equals("postgresql") ? POSTGRESQL : MARIADB;
-        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Consumer.class).web(WebApplicationType.NONE)
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Consumer.class)
+                .properties(Service.DIAGNOSTICS).web(WebApplicationType.NONE)
                 .properties("assent.nodes=" + Service.NODES, "spring.datasource.url=" + database, "assent.strict=all",
                         refuses ? REFUSED : "", hasJta ? "assent.datasource-resource=consumer" : "").run()) {
             Trial trial = new Trial(context.getBean(Consumer.class), database, refuses);
@@ -704,8 +633,6 @@ class ConsumerTest {
             trial.checkOtherConnections(hasJta);
             trial.checkEndsByHand();
             if (!hasJta) {
-                trial.checkLateChange();
-                trial.checkUnwatchedSource();
                 trial.checkLocalTransactions();
             }
         }

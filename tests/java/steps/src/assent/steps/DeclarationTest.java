@@ -32,7 +32,6 @@ import org.springframework.boot.autoconfigure.AutoConfigurationPackage;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
-import org.springframework.cache.annotation.Cacheable;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Lazy;
@@ -182,16 +181,6 @@ class DeclarationTest {
         }
     }
 
-    static class Cached {
-        @Cacheable("debits")
-        @SagaStep(compensate = "give")
-        public void take() {
-        }
-
-        void give() {
-        }
-    }
-
     static class Counting {
         @SagaStep(compensate = "give")
         public void take() {
@@ -313,7 +302,8 @@ class DeclarationTest {
     }
 
     static ConfigurableApplicationContext start(Consumer<GenericApplicationContext> beans, String... properties) {
-        return new SpringApplicationBuilder(Bare.class).web(WebApplicationType.NONE).properties("assent.nodes=" + Service.NODES,
+        return new SpringApplicationBuilder(Bare.class)
+                .properties(Service.DIAGNOSTICS).web(WebApplicationType.NONE).properties("assent.nodes=" + Service.NODES,
                 "spring.datasource.url=" + POSTGRESQL, "assent.steps.url=http://127.0.0.1:1", "logging.level.root=off",
                 "assent.steps.served-elsewhere=true", "assent.propagation.key=" + Service.KEY).properties(properties)
                 .initializers((GenericApplicationContext context) -> beans.accept(context)).run();
@@ -364,31 +354,6 @@ class DeclarationTest {
                         c -> c.registerBean(DataSource.class, () -> new DriverManagerDataSource(POSTGRESQL)))),
                 refuse("the application has its own", add(Base.class).andThen(c -> c.registerBean(
                         PlatformTransactionManager.class, () -> new JdbcTransactionManager(c.getBean(DataSource.class))))));
-    }
-
-    @Test
-    void aCachedStepIsReported() {
-        try (GenericApplicationContext context = (GenericApplicationContext) start(add(Base.class))) {
-            context.registerBean(Cached.class);
-            assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> context.getBean(Cached.class)).toString()
-                    .matches(".*is @Cacheable.*is created after the start.*"));
-        }
-    }
-
-    /** The proxy of a public interface is in a package of the JDK. */
-    public interface Repository {
-        @SagaStep(compensate = "give")
-        void take(long count);
-    }
-
-    @Test
-    void aStepOfARepositoryIsReported() {
-        try (GenericApplicationContext context = (GenericApplicationContext) start(add(Base.class))) {
-            context.registerBean(Repository.class, () -> (Repository) Proxy.newProxyInstance(Shop.class.getClassLoader(),
-                    new Class<?>[] {Repository.class}, (self, method, args) -> 0));
-            assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> context.getBean(Repository.class))
-                    .toString().contains("has no effect on a proxy"));
-        }
     }
 
     @Test
@@ -459,8 +424,7 @@ class DeclarationTest {
             jta.suspend();
         }
         UNDONE.clear();
-        List<String> warnings = StepsTest.collectWarnings("assent.spring", "This may be",
-                () -> rollBackAfterDeployments(xid, port));
+        List<String> warnings = Findings.collect(() -> rollBackAfterDeployments(xid, port));
         assertEquals(List.of(-7L), UNDONE);
         assertEquals(1, warnings.stream().filter(text -> text.contains("between @SagaStep and @TccStep")).count(), "" + warnings);
     }
@@ -468,7 +432,8 @@ class DeclarationTest {
     private static void rollBackAfterDeployments(String xid, int port) throws Exception {
         for (Class<?> deployment : List.of(Renamed.class, Base.class, Changed.class, Successor.class)) {
             String database = deployment == Base.class ? MARIADB : POSTGRESQL; // both are named bank
-            try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Served.class, deployment).properties(
+            try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Served.class, deployment)
+                    .properties(Service.DIAGNOSTICS).properties(
                     "assent.nodes=" + Service.NODES, "spring.datasource.url=" + database, "server.port=" + port,
                     "ASSENT_SERVICE_URL=http://127.0.0.1:" + port, "assent.propagation.key=" + "n".repeat(32) + "," + Service.KEY,
                     "spring.main.lazy-initialization=true", "server.shutdown=immediate", "logging.level.root=off",

@@ -1,12 +1,11 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
@@ -14,7 +13,6 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import assent.client.internal.OwnSql;
 import assent.spring.steps.SagaStep;
 import assent.spring.steps.StepTester;
 import assent.spring.steps.TccStep;
@@ -24,19 +22,15 @@ import com.fasterxml.jackson.annotation.JsonInclude;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.LockModeType;
-import java.io.IOException;
 import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.function.Consumer;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.springframework.http.ResponseEntity;
-import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
-import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -148,41 +142,10 @@ class HiddenFailuresTest {
         })));
     }
 
-    /** The first step on a database inserts a row in this way. */
-    @Test
-    void theSetUpOfTheLibraryIsNoUncoveredWrite() {
-        assertWarns(s, null, () -> s.run(false, () -> OwnSql.OTHER.run(() -> s.jta.runSuspended(() -> {
-            try (Connection connection = s.jdbc().getDataSource().getConnection()) {
-                return connection.createStatement().execute("update account set balance = balance + 1 where id = " + account);
-            }
-        }))));
-        assertEquals(2, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aWriteThatAnotherManagerDoesNotCoverIsReportedAtItsRollback() {
-        TransactionTemplate other = new TransactionTemplate(new DataSourceTransactionManager(
-                new DriverManagerDataSource(POSTGRESQL)));
-        Consumer<Code> rollBack = work -> other.executeWithoutResult(status -> {
-            Shop.run(work);
-            status.setRollbackOnly();
-        });
-        Code change = () -> entities.find(Shop.Account.class, account).balance++;
-        for (Code write : List.<Code>of(() -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account),
-                () -> s.run(true, change))) {
-            assertWarns(s, null, () -> other.executeWithoutResult(status -> Shop.run(write)));
-            assertWarns(s, "assent that it does not cover", () -> rollBack.accept(write));
-        }
-        assertWarns(s, null, () -> rollBack.accept(() -> s.run(true, () -> entities.find(Shop.Account.class, account))));
-        assertFalse(collectWarnings("assent.jta", "This may be", () -> rollBack.accept(() -> s.run(false, change))).toString()
-                .contains("does not cover"));
-        assertEquals(8, readBalance(POSTGRESQL, account));
-    }
-
     @Test
     void aRepetitionThatChangesTheEntityOfAFailedTransactionIsReported() {
         for (int again : List.of(0, 1)) {
-            assertEquals(again != 0, collectWarnings("assent.spring", "This may be", () -> {
+            assertEquals(again != 0, Findings.collect(() -> {
                 Shop.Account detached = entities.find(Shop.Account.class, account);
                 for (boolean commits : List.of(false, true)) {
                     detached.balance += commits ? again : 1;
@@ -236,32 +199,19 @@ class HiddenFailuresTest {
     }
 
     @Test
-    void aMethodThatWritesBeforeAClientErrorCausesAWarning() {
-        for (Way way : Way.values()) {
-            assertWarns(s, "add separate-writes", respond(402, () -> s.stock.add(account, 1, way)));
-        }
-        assertWarns(s, "add separate-writes",
-                respond(402, () -> assertThrows(IOException.class, () -> s.stock.addAndKeep(account))));
-        assertWarns(s, null, respond(503, () -> s.stock.add(account, 1, Way.JDBC)));
-        assertWarns(s, null, respond(402, () -> s.run(true, () -> s.stock.load(account))));
-        assertWarns(s, null, respond(402, () -> s.run(false, () -> s.stock.add(account, 1, Way.JDBC))));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
     void aConfirmThatWritesAfterATryThatHasOnlyReadCausesAWarning() {
         Desk desk = s.context.getBean(Desk.class);
         int read = store(() -> s.stock.load(account));
         int write = store(() -> s.stock.add(account, 1, Way.JDBC));
-        assertWarns(s, "has reserved nothing", () -> Service.awaitEnd(s.run(true, () -> desk.check(read, write))));
-        assertWarns(s, null, () -> Service.awaitEnd(s.run(true, () -> desk.check(write, write))));
-        assertWarns(s, null, () -> Service.awaitEnd(s.run(true, () -> desk.check(read, read))));
+        assertFinds(s, "has reserved nothing", () -> Service.awaitEnd(s.run(true, () -> desk.check(read, write))));
+        assertFinds(s, null, () -> Service.awaitEnd(s.run(true, () -> desk.check(write, write))));
+        assertFinds(s, null, () -> Service.awaitEnd(s.run(true, () -> desk.check(read, read))));
     }
 
     private static List<String> compensate(boolean afterDeployment) {
         Line noted = new Line();
         noted.note = "fragile";
-        return collectWarnings("assent.spring", "This may be", () -> s.context.getBean(StepTester.class).rollBack(() -> {
+        return Findings.collect(() -> s.context.getBean(StepTester.class).rollBack(() -> {
             isOldRelease = afterDeployment;
             s.context.getBean(Desk.class).pack(Map.of("secret", List.of(new Line(), noted)));
             isOldRelease = false;
@@ -276,7 +226,6 @@ class HiddenFailuresTest {
         assertTrue(warnings.get(0).matches("the stored argument lines .* lacks the field packSize,.*"), warnings.get(0));
         assertTrue(warnings.get(1).matches("the stored result .* lacks the field packSize,.*"), warnings.get(1));
         assertFalse(warnings.toString().contains("secret"));
-        assertEquals(List.of(), compensate(true));
     }
 
     @Test

@@ -26,7 +26,6 @@ import org.hibernate.event.spi.PostCommitUpdateEventListener;
 import org.hibernate.event.spi.PostUpdateEventListener;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
-import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.core.task.AsyncTaskExecutor;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -70,7 +69,7 @@ record LateCommitChecks(Service s) {
             checkRefusals(isPostgresql);
             checkWarnings(isPostgresql);
             propagation.setUnseenWritePolicy(UnseenWritePolicy.ALLOW);
-            assertWarns(s, null, () -> join(() -> List.of(1, 2).forEach(n -> s.stock.add(openAccount(s.database), n, Way.JDBC))));
+            assertFinds(s, null, () -> join(() -> List.of(1, 2).forEach(n -> s.stock.add(openAccount(s.database), n, Way.JDBC))));
         } finally {
             propagation.setUnseenWritePolicy(UnseenWritePolicy.WARN);
         }
@@ -113,7 +112,7 @@ record LateCommitChecks(Service s) {
             s.stock.load(id).balance += 10;
             s.stock.add(id, 10, Way.JPA);
         });
-        List<String> warnings = collectWarnings("assent.spring", "This may be", () -> compare(0, id -> {
+        List<String> warnings = collectWarnings("assent.spring", "A joined request has changed", () -> compare(0, id -> {
             Shop.Account saved = s.stock.load(id);
             saved.balance += 10;
             s.run(true, () -> SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
@@ -141,16 +140,15 @@ record LateCommitChecks(Service s) {
                 s.stock.add(openAccount(s.database), 1, Way.JDBC);
             }
         }));
-        assertWarns(s, null, () -> s.run(true, job));
-        assertWarns(s, "tries a lock", () -> s.run(true, () -> List.of(job, job).forEach(Shop::run)));
+        assertFinds(s, null, () -> s.run(true, job));
+        assertFinds(s, "tries a lock", () -> s.run(true, () -> List.of(job, job).forEach(Shop::run)));
     }
 
     private void checkReplays() {
         s.jta.setIntendedWork(Set.of());
         try {
-            for (String query : List.of("", "?replay=1", "?intercept=1")) {
-                forgetWarnings(s);
-                assertEquals(!query.isEmpty(), collectWarnings("assent.jta", "This may be", () -> s.run(true,
+            for (String query : List.of("", "?replay=1")) {
+                assertEquals(!query.isEmpty(), Findings.collect(() -> s.run(true,
                         () -> s.context.getBean(RestTemplate.class).postForEntity(s.url + "/run/0" + query, null, String.class)))
                         .toString().contains("a filter or interceptor reports success"));
             }
@@ -163,7 +161,7 @@ record LateCommitChecks(Service s) {
         int account = openAccount(s.database);
         PlatformTransactionManager manager = s.context.getBean(PlatformTransactionManager.class);
         for (boolean ends : List.of(true, false)) {
-            assertWarns(s, ends ? null : "neither commit() nor rollback()", () -> join(() -> {
+            assertFinds(s, ends ? null : "neither commit() nor rollback()", () -> join(() -> {
                 TransactionStatus status = manager.getTransaction(null);
                 s.stock.add(account, 1, Way.JDBC);
                 if (ends) {
@@ -180,9 +178,9 @@ record LateCommitChecks(Service s) {
                 .getEventListenerGroup(EventType.POST_COMMIT_UPDATE);
         listeners.appendListener(Jdbc.createProxy(PostCommitUpdateEventListener.class, (self, method, args) -> true));
         try {
-            assertWarns(s, null, () -> s.stock.add(account, 1, Way.JPA));
-            assertWarns(s, null, () -> join(() -> s.stock.load(account)));
-            assertWarns(s, "post-commit listeners", () -> join(() -> s.stock.add(account, 1, Way.JPA)));
+            assertFinds(s, null, () -> s.stock.add(account, 1, Way.JPA));
+            assertFinds(s, null, () -> join(() -> s.stock.load(account)));
+            assertFinds(s, "post-commit listeners", () -> join(() -> s.stock.add(account, 1, Way.JPA)));
         } finally {
             listeners.clearListeners();
         }
@@ -192,7 +190,7 @@ record LateCommitChecks(Service s) {
         int account = openAccount(s.database);
         Object lock = new Object();
         for (boolean aroundStep : List.of(true, false)) {
-            assertWarns(s, aroundStep ? null : "the synchronized block", () -> join(() -> {
+            assertFinds(s, aroundStep ? null : "the synchronized block", () -> join(() -> {
                 synchronized (lock) {
                     if (aroundStep) {
                         s.stock.runScripted(account, Shop.store(() -> s.run(true, () -> { })), 0);
@@ -203,7 +201,7 @@ record LateCommitChecks(Service s) {
             }));
         }
         for (boolean writes : List.of(false, true)) {
-            assertWarns(s, writes ? "the synchronized block" : null, () -> s.run(true, () -> {
+            assertFinds(s, writes ? "the synchronized block" : null, () -> s.run(true, () -> {
                 synchronized (lock) { // the caller's
                     s.call(s, writes ? () -> s.stock.add(account, 1, Way.JDBC) : () -> { });
                 }
@@ -249,14 +247,9 @@ record LateCommitChecks(Service s) {
         assertEquals(1, readBalance(s.database, account));
     }
 
-    private static void forgetWarnings(Service service) {
-        ((Set<?>) new DirectFieldAccessor(service.jta).getPropertyValue("unseenWrites.doubts.warned")).clear();
-    }
-
-    /** The work runs twice, and causes one warning with this text, or none. */
-    static void assertWarns(Service service, String text, Code work) {
-        forgetWarnings(service);
-        List<String> warnings = collectWarnings("assent.jta", "This may be", () -> List.of(work, work).forEach(Shop::run));
+    /** The work runs twice, and has one finding with this text, or none. */
+    static void assertFinds(Service service, String text, Code work) {
+        List<String> warnings = Findings.collect("assent.intended", () -> List.of(work, work).forEach(Shop::run));
         assertEquals(text == null ? List.of() : List.of(true), warnings.stream().map(w -> w.contains("" + text)).toList(),
                 warnings.toString());
     }
@@ -270,7 +263,7 @@ record LateCommitChecks(Service s) {
         Code method = () -> s.stock.add(account, 1, Way.JDBC);
         Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set lock_timeout = 0" : "set sql_notes = 1"));
         if (!isPostgresql) {
-            assertWarns(s, "lacks a variable", () -> join(() -> {
+            assertFinds(s, "lacks a variable", () -> join(() -> {
                 s.jdbc().execute("set @a = 1");
                 s.stock.take(openAccount(s.database), 1, Way.JDBC);
             }));
@@ -278,22 +271,22 @@ record LateCommitChecks(Service s) {
         Code step = () -> s.stock.take(openAccount(s.database), 1, Way.JDBC);
         for (List<Code> parts : List.of(List.of(method, method), List.of(update, update), List.of(read, update),
                 List.of(read, method), List.of(method, read, update), List.of(setting, method))) {
-            assertWarns(s, "POST /run/{script} writes, and has several local", () -> join(() -> parts.forEach(Shop::run)));
-            assertWarns(s, null, () -> join(() -> s.run(true, () -> parts.forEach(Shop::run))));
+            assertFinds(s, "POST /run/{script} writes, and has several local", () -> join(() -> parts.forEach(Shop::run)));
+            assertFinds(s, null, () -> join(() -> s.run(true, () -> parts.forEach(Shop::run))));
         }
         for (List<Code> parts : List.of(List.of(update), List.of(step, method), List.of(setting, read, step),
                 List.of(method, read))) {
-            assertWarns(s, null, () -> join(() -> parts.forEach(Shop::run)));
+            assertFinds(s, null, () -> join(() -> parts.forEach(Shop::run)));
         }
         assertEquals(42, readBalance(s.database, account));
         for (int propagation : List.of(TransactionDefinition.PROPAGATION_REQUIRES_NEW,
                 TransactionDefinition.PROPAGATION_NOT_SUPPORTED)) {
             UnseenWriteChecks other = new UnseenWriteChecks(s, s);
-            assertWarns(s, "writes outside its transaction", () -> join(() -> other.runApart(propagation, update)));
-            assertWarns(s, null, () -> join(() -> other.runApart(propagation, read)));
-            assertWarns(s, null, () -> s.run(true, () -> other.runApart(propagation, update)));
+            assertFinds(s, "writes outside its transaction", () -> join(() -> other.runApart(propagation, update)));
+            assertFinds(s, null, () -> join(() -> other.runApart(propagation, read)));
+            assertFinds(s, null, () -> s.run(true, () -> other.runApart(propagation, update)));
         }
-        assertWarns(s, "a caller's lock", () -> s.run(true, () -> {
+        assertFinds(s, "a caller's lock", () -> s.run(true, () -> {
             s.jdbc().queryForList(isPostgresql ? "select pg_advisory_lock(9), pg_advisory_unlock(9)"
                     : "select get_lock('z', 0), release_lock('z')");
             s.call(s, method);

@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
@@ -49,18 +49,18 @@ abstract class LibraryFixture {
 
     /** The work adds 1. It warns, can be refused and can be declared. */
     void checkListed(DoubtfulWork kind, String text, Code work) {
-        assertWarns(s, text, () -> s.run(true, work));
-        s.jta.doubtPolicy().setRefused(Set.of(kind), true);
+        assertFinds(s, text, () -> s.run(true, work));
+        s.findPolicy().setRefused(Set.of(kind), true);
         assertRefused(text, () -> s.run(true, work));
         resetPolicy();
         s.jta.setIntendedWork(Set.of(kind));
-        assertWarns(s, null, () -> s.run(true, work));
+        assertFinds(s, null, () -> s.run(true, work));
         assertEquals(4, readBalance(POSTGRESQL, account));
     }
 
     @BeforeEach
     void resetPolicy() {
         s.jta.setIntendedWork(Set.of());
-        s.jta.doubtPolicy().setRefused(Set.of(), true);
+        s.findPolicy().setRefused(Set.of(), true);
     }
 }

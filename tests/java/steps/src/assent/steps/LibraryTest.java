@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.CLIENT;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
@@ -9,14 +9,10 @@ import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import assent.client.Guard;
-import assent.client.Step;
-import assent.client.Tcc;
-import assent.client.TransactionState;
 import assent.jta.DoubtfulWork;
 import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
@@ -38,8 +34,6 @@ import jakarta.persistence.LockModeType;
 import jakarta.persistence.Table;
 import jakarta.persistence.TableGenerator;
 import jakarta.persistence.Version;
-import java.net.HttpURLConnection;
-import java.net.URI;
 import java.nio.ByteBuffer;
 import java.sql.Connection;
 import java.sql.DriverManager;
@@ -53,9 +47,7 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.SortedSet;
-import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
@@ -92,8 +84,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.web.client.RestTemplate;
-import org.springframework.web.context.request.RequestContextHolder;
-import org.springframework.web.context.request.ServletRequestAttributes;
 
 /** What Jdbi, MyBatis, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
 class LibraryTest extends LibraryFixture {
@@ -353,7 +343,7 @@ class LibraryTest extends LibraryFixture {
             });
         }
         assertEquals(List.of(2L, 2L), List.of(readBalance(POSTGRESQL, account), mapper.read(account)));
-        assertWarns(s, "second-level cache", () -> s.run(false, () -> s.call(s, creditAndRead)));
+        assertFinds(s, "second-level cache", () -> s.run(false, () -> s.call(s, creditAndRead)));
         assertEquals(2, mapper.read(account));
         assertThrows(UnexpectedRollbackException.class, () -> s.run(true, () -> {
             creditAndRead.run();
@@ -372,7 +362,7 @@ class LibraryTest extends LibraryFixture {
 
     @Test
     void theSchemaOfAClosedConnectionIsReported() {
-        assertWarns(s, null, () -> s.run(true, () -> {
+        assertFinds(s, null, () -> s.run(true, () -> {
             chooseSchemas("pg_catalog", "public");
             add(0);
         }));
@@ -394,7 +384,7 @@ class LibraryTest extends LibraryFixture {
     void aStepWithoutTheFilterOfItsCallerIsReported() {
         int other = openAccount(POSTGRESQL);
         Code enable = () -> entities.unwrap(Session.class).enableFilter("recent");
-        assertWarns(s, null, () -> s.run(true, () -> {
+        assertFinds(s, null, () -> s.run(true, () -> {
             enable.run();
             steps.run(store(() -> List.of(enable, () -> s.stock.add(other, 1, Way.JPA)).forEach(Shop::run)), 0);
         }));
@@ -425,15 +415,15 @@ class LibraryTest extends LibraryFixture {
     void aTransactionOfJdbiIsReported() {
         Jdbi jdbi = Jdbi.create(s.jdbc().getDataSource());
         String update = "update account set balance = balance + 1 where id = " + account;
-        assertWarns(s, null, () -> s.run(true, () -> jdbi.useHandle(handle -> handle.execute(update + " and false"))));
-        assertWarns(s, null, () -> jdbi.useTransaction(handle -> handle.execute(update + " and false")));
+        assertFinds(s, null, () -> s.run(true, () -> jdbi.useHandle(handle -> handle.execute(update + " and false"))));
+        assertFinds(s, null, () -> jdbi.useTransaction(handle -> handle.execute(update + " and false")));
         checkListed(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi", () -> jdbi.useTransaction(handle -> handle.execute(update)));
     }
 
     @Test
     void theChangesOfAClosedSessionAreReported() {
         int other = openAccount(POSTGRESQL);
-        assertWarns(s, null, () -> s.run(true, () -> {
+        assertFinds(s, null, () -> s.run(true, () -> {
             s.stock.add(other, 1, Way.JPA);
             try (EntityManager own = unit.createEntityManager()) {
                 own.find(Shop.Account.class, account);
@@ -454,9 +444,8 @@ class LibraryTest extends LibraryFixture {
         String type = "org.springframework.scheduling.concurrent." + name;
         assumeTrue(ClassUtils.isPresent(type, null) && ReflectionUtils.findField(Class.forName(type), "taskDecorator") != null);
         TaskScheduler scheduler = (TaskScheduler) s.context.getAutowireCapableBeanFactory().createBean(Class.forName(type));
-        Runnable located = name.startsWith("Simple") ? () -> add(1) : () -> add(1); // a location is reported once
         Consumer<Consumer<Runnable>> await = submit -> {
-            FutureTask<Void> task = new FutureTask<>(located, null);
+            FutureTask<Void> task = new FutureTask<>(() -> add(1), null);
             submit.accept(task);
             Shop.call(task::get);
         };
@@ -468,14 +457,14 @@ class LibraryTest extends LibraryFixture {
         ScheduledTaskRegistrar registrar = new ScheduledTaskRegistrar(); // as for @Scheduled in a lazy bean
         registrar.setTaskScheduler(scheduler);
         try {
-            assertWarns(s, null, scheduled);
-            assertWarns(s, null, () -> s.run(true, () -> await.accept(task -> registrar.scheduleFixedRateTask(
+            assertFinds(s, null, scheduled);
+            assertFinds(s, null, () -> s.run(true, () -> await.accept(task -> registrar.scheduleFixedRateTask(
                     new FixedRateTask(task, Duration.ofDays(1), Duration.ZERO)))));
-            assertWarns(s, "the worker thread", () -> runStep(step));
-            assertWarns(s, null, scheduled);
-            s.jta.doubtPolicy().setRefused(Set.of(DoubtfulWork.SEPARATE_WRITES), true);
+            runStep(step);
+            assertFinds(s, null, scheduled);
+            s.findPolicy().setRefused(Set.of(DoubtfulWork.SEPARATE_WRITES), true);
             assertRefused("the worker thread", () -> runStep(step));
-            assertEquals(8, readBalance(POSTGRESQL, account));
+            assertEquals(7, readBalance(POSTGRESQL, account));
         } finally {
             s.context.getAutowireCapableBeanFactory().destroyBean(scheduler);
         }
@@ -499,21 +488,6 @@ class LibraryTest extends LibraryFixture {
     }
 
     @Test
-    void anErrorResponseAfterAGlobalCommitIsReported() {
-        for (int status : List.of(200, 402)) {
-            for (boolean isGlobal : List.of(false, true)) {
-                Code handler = () -> s.run(true, () -> {
-                    Shop.run(isGlobal ? () -> steps.run(store(write), 0) : write);
-                    ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getResponse().setStatus(status);
-                });
-                assertWarns(s, isGlobal && status == 402 ? "responds with the status 402" : null, () -> assertEquals(status,
-                        ((HttpURLConnection) URI.create(s.url + "/alone/" + store(handler)).toURL().openConnection())
-                                .getResponseCode()));
-            }
-        }
-    }
-
-    @Test
     void anIncrementOfNoRowInAGlobalTransactionIsReported() {
         Code miss = () -> s.jdbc().update("update offer set views = views + 1 where id = 0");
         Code upsert = () -> {
@@ -523,12 +497,12 @@ class LibraryTest extends LibraryFixture {
         Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
         Code assignment = () -> s.jdbc().update("update offer set views = 1 where id = 0");
         for (Code change : List.of(miss, upsert, assignment)) {
-            assertWarns(s, change == miss ? "subtracted from no row of offer" : null, () -> s.run(true, () -> {
+            assertFinds(s, change == miss ? "subtracted from no row of offer" : null, () -> s.run(true, () -> {
                 steps.run(store(write), 0);
                 change.run();
             }));
         }
-        assertWarns(s, null, () -> s.run(true, () -> List.of(write, miss).forEach(Shop::run))); // a local transaction
+        assertFinds(s, null, () -> s.run(true, () -> List.of(write, miss).forEach(Shop::run))); // a local transaction
     }
 
     @ParameterizedTest
@@ -536,7 +510,7 @@ class LibraryTest extends LibraryFixture {
         "request, PESSIMISTIC_WRITE,"})
     void theLossOfAnUpdateThatHasNotCommittedYetIsReported(String work, LockModeType lock, String warning) {
         Code credit = () -> s.run(true, () -> entities.find(Shop.Account.class, account, lock).balance++);
-        assertWarns(s, warning, () -> {
+        assertFinds(s, warning, () -> {
             try (Connection rival = DriverManager.getConnection(POSTGRESQL)) {
                 rival.setAutoCommit(false);
                 rival.createStatement().execute("update account set balance = balance + 5 where id = " + account);
@@ -550,82 +524,5 @@ class LibraryTest extends LibraryFixture {
             }
         });
         assertEquals(warning == null ? 12 : 2, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aSagaThatOutlivesTheRollbackOfItsSubmitterIsReported() {
-        for (boolean commits : List.of(true, false)) {
-            String xid = UUID.randomUUID().toString();
-            assertEquals(commits ? List.of() : List.of(xid), StepsTest.collectWarnings("assent.client", "The saga", () ->
-                    s.run(commits, () -> CLIENT.saga(xid).step(Step.of("nothing", "", null)).submit(Duration.ZERO))));
-            Tcc tcc = CLIENT.beginTcc(xid + "-tcc", Duration.ofMinutes(5));
-            assertEquals(commits ? List.of() : List.of(tcc.xid()), StepsTest.collectWarnings("assent.client", "The saga",
-                    () -> s.run(commits, () -> tcc.commit(Duration.ZERO))));
-        }
-    }
-
-    @ParameterizedTest
-    @ValueSource(strings = {"ignores", "reads", "rolls back", "closes", "cancels"})
-    void aCommitOrSuccessThatIgnoresTheRollbackOfItsSagaIsReported(String way) throws Exception {
-        String xid = UUID.randomUUID().toString();
-        assertEquals(way.matches("ignores|closes") ? List.of(xid) : List.of(), StepsTest.collectWarnings("assent.client",
-                "A transaction has committed", () -> s.run(!way.equals("rolls back"), rollBackSaga(way, xid))));
-        int handler = store(() -> {
-            rollBackSaga(way, xid + "+").run();
-            if (way.equals("cancels")) { // a fallback follows
-                rollBackSaga("closes", xid + " first").run();
-                CLIENT.beginTcc(xid + " second", Duration.ofMinutes(5)).commit(Duration.ZERO);
-            }
-            ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getResponse()
-                    .setStatus(way.equals("rolls back") ? 409 : 200);
-        });
-        ListenerTest.forgetWarnings();
-        assertEquals(way.matches("ignores|closes") ? List.of(xid + "+") : List.of(), StepsTest.collectWarnings("assent.client",
-                "A request responds", () -> URI.create(s.url + "/alone/" + handler).toURL().openConnection().getHeaderFields()));
-    }
-
-    @Test
-    void aSuccessWithoutItsSubmissionIsReported() throws Exception {
-        String xid = UUID.randomUUID().toString();
-        List<Object> plans = new CopyOnWriteArrayList<>(); // hides them from the garbage collector
-        int handler = store(() -> {
-            plans.add(CLIENT.saga(xid).step(Step.of("pay", "", null)));
-            CLIENT.saga(xid + " submitted").step(Step.of("pay", "", null)).submit(Duration.ZERO);
-        });
-        assertEquals(List.of(xid), StepsTest.collectWarnings("assent.client", "The saga or message {0} was built",
-                () -> URI.create(s.url + "/alone/" + handler).toURL().openConnection().getHeaderFields())
-                .stream().filter(reported -> reported.startsWith(xid)).toList());
-    }
-
-    private static Code rollBackSaga(String way, String xid) {
-        return () -> {
-            if (way.matches("closes|cancels")) {
-                try (Tcc tcc = CLIENT.beginTcc(xid, Duration.ofMinutes(5))) {
-                    tcc.branch("seat", "", "", null).get("Assent-Xid");
-                    if (way.equals("cancels")) {
-                        tcc.rollback(Duration.ZERO);
-                    }
-                }
-                return;
-            }
-            TransactionState state = CLIENT.saga(xid).option("timeoutMs", 100)
-                    .step(Step.of("fails", s.url + "/missing", null).compensate("")).submit(Duration.ofMinutes(1));
-            assertTrue(!way.equals("reads") || state.status().equals("ROLLED_BACK"));
-        };
-    }
-
-    @Test
-    void aGetToAnotherNameOfAListedServiceIsReported() {
-        String url = s.url.replace("127.0.0.1", "localhost") + "/missing";
-        assertEquals(1, StepsTest.collectWarnings("assent.spring", "A request to {0} takes no part",
-                () -> s.run(true, () -> s.context.getBean(RestTemplate.class).getForEntity(url, String.class))).size());
-    }
-
-    @Test
-    void aStepWhoseUrlsAreEmptyIsReported() {
-        for (String undo : List.of(s.url, "")) {
-            assertEquals(undo.isEmpty(), StepsTest.collectWarnings("assent.client", "This may be", () ->
-                    CLIENT.saga("empty").step(Step.of("grant", "", 30).compensate(undo))).toString().contains("empty URLs"));
-        }
     }
 }

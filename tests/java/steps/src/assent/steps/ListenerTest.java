@@ -9,29 +9,21 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
-import assent.client.Saga;
 import assent.client.Step;
-import assent.client.Tcc;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
-import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import java.lang.reflect.Field;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.FutureTask;
-import java.util.function.Function;
-import java.util.function.UnaryOperator;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
@@ -90,7 +82,8 @@ class ListenerTest {
     }
 
     private static ConfigurableApplicationContext start(String setting) {
-        return new SpringApplicationBuilder(Listener.class).web(WebApplicationType.NONE)
+        return new SpringApplicationBuilder(Listener.class)
+                .properties(Service.DIAGNOSTICS).web(WebApplicationType.NONE)
                 .properties("assent.nodes=" + Service.NODES, "spring.datasource.url=" + POSTGRESQL, setting).run();
     }
 
@@ -115,7 +108,7 @@ class ListenerTest {
                         .contains("another persistence unit"));
                 assertEquals(0, readBalance(POSTGRESQL, account));
             } else {
-                assertEquals(amount, collectWarnings("assent.spring", "This may be", () -> listener.consume(effect)).size());
+                assertEquals(amount, Findings.collect(() -> listener.consume(effect)).size());
                 assertEquals(1, readBalance(POSTGRESQL, account));
             }
         } finally {
@@ -124,25 +117,15 @@ class ListenerTest {
     }
 
     @Test
-    void aTccThatGetsABranchTwiceIsReported() throws Exception {
-        try (ConfigurableApplicationContext context = start("");
-                Tcc tcc = context.getBean(AssentClient.class).beginTcc(UUID.randomUUID().toString(), Duration.ofMinutes(1))) {
-            String url = "http://127.0.0.1:" + Service.findFreePort();
-            assertEquals(List.of(0, 0, 1), Stream.of("first", "second", "first").map(name ->
-                    collectWarnings("assent.client", "This may be", () -> tcc.branch(name, url, url, 1)).size()).toList());
-        }
-    }
-
-    @Test
     void aMissingGuardRowIsReported() throws Exception {
         Service.connect(POSTGRESQL).execute("create schema without_messages");
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL + "&currentSchema=without_messages"));
         guard.createTable();
-        Map.of("compensate ", "", "compensate SUCCESS", "its action has succeeded", "query ", "no message has been sent")
+        Map.of("compensate ", "", "compensate SUCCESS", "00", "query ", "")
                 .forEach((call, text) -> {
                     Map<String, String> headers = Map.of("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "00",
                             "Assent-Op", call.split(" ")[0], "Assent-Action", call.split(" ", -1)[1]);
-                    List<String> warnings = collectWarnings("assent.client", "This may be",
+                    List<String> warnings = collectWarnings("assent.client", "",
                             () -> guard.handle("POST", "/", headers::get, null, (connection, same) -> { }));
                     assertEquals(text.isEmpty() ? List.of() : List.of(true),
                             warnings.stream().map(each -> each.contains(text)).toList(), call);
@@ -156,36 +139,11 @@ class ListenerTest {
     }
 
     @Test
-    void anIdThatIsNotTheClustersIsReported() throws Exception {
-        forgetWarnings();
-        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
-        guard.createTable();
-        for (String version : List.of("8", "4")) {
-            String id = new StringBuilder(UUID.randomUUID().toString()).replace(14, 15, version).toString();
-            assertEquals(version.equals("4"), collectWarnings("assent.client", "This may be",
-                    () -> guard.consume("credits", id, (connection, call) -> { })).toString().contains("no Assent-Message-Id"));
-        }
-    }
-
-    @Test
-    void aNameThatChangesIsReported() throws Exception {
-        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
-        guard.createTable();
-        String id = UUID.randomUUID().toString();
-        for (int i = 0; i < 3; i++) {
-            String name = "worker-" + i;
-            String header = i < 2 ? id : new String(id);
-            assertEquals(i == 2, collectWarnings("assent.client", "This may be", () -> guard.consumeMessage(name, any -> header,
-                    (connection, call) -> { })).toString().contains("under another name"));
-        }
-    }
-
-    @Test
     void aLoopOverNamesMayBeResumedByARedelivery() throws Exception {
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
         guard.createTable();
         String id = UUID.randomUUID().toString();
-        assertEquals(List.of(), collectWarnings("assent.client", "This may be", () -> {
+        assertEquals(List.of(), collectWarnings("assent.client", "", () -> {
             for (List<String> names : List.of(List.of("credit"), List.of("credit", "levy"))) {
                 String header = new String(id);
                 for (String name : names) {
@@ -193,52 +151,6 @@ class ListenerTest {
                 }
             }
         }));
-    }
-
-    @Test
-    void aNameWithTheIdOfItsProcessIsReported() throws Exception {
-        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
-        guard.createTable();
-        long pid = ProcessHandle.current().pid();
-        Guard.Effect idle = (connection, call) -> { };
-        UnaryOperator<String> headers = any -> UUID.randomUUID().toString();
-        Function<Code, Boolean> warns = code -> collectWarnings("assent.client", "This may be", code).toString().contains("host");
-        assertEquals(false, warns.apply(() -> guard.consumeMessage("worker-" + pid + "0", headers, idle)));
-        assertEquals(pid >= 100, warns.apply(() -> guard.consumeMessage("worker-" + pid, headers, idle)));
-        assertEquals(true, warns.apply(() -> guard.consumeMessage("worker-" + UUID.randomUUID(), headers, idle)));
-    }
-
-    @Test
-    void aTryWithoutItsHeadersIsReported() throws Exception {
-        forgetWarnings();
-        for (boolean reads : List.of(true, false)) {
-            Tcc tcc = Service.CLIENT.beginTcc(UUID.randomUUID().toString(), Duration.ofMinutes(1));
-            Map<String, String> headers = tcc.branch("seat", "", "", null);
-            headers.put("Authorization", "secret");
-            assertTrue(!reads || headers.get("Assent-Op").equals("try") && headers.containsKey("Authorization"));
-            assertEquals(reads ? 0 : 1, collectWarnings("assent.client", "This may be", tcc::close).size());
-        }
-    }
-
-    @Test
-    void aRefilledPayloadIsReported() {
-        var payload = new Object() {
-            int cents;
-        };
-        Saga saga = Service.CLIENT.saga("never-submitted").step(Step.of("debit", "", payload));
-        for (payload.cents = 0; payload.cents < 2; payload.cents++) {
-            assertEquals(payload.cents, collectWarnings("assent.client", "This may be",
-                    () -> saga.step(Step.of("credit", "", payload))).size());
-        }
-    }
-
-    @Test
-    void aConfirmWithoutATryIsReported() throws Exception {
-        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
-        guard.createTable();
-        Map<String, String> headers = Map.of("Assent-Xid", "" + UUID.randomUUID(), "Assent-Branch", "01", "Assent-Op", "confirm");
-        assertTrue(collectWarnings("assent.client", "This may be", () -> assertEquals(409,
-                guard.handle("POST", "/", headers::get, new byte[0], (connection, call) -> { }))).toString().contains("no try"));
     }
 
     @ParameterizedTest
@@ -303,11 +215,12 @@ class ListenerTest {
         try (ConfigurableApplicationContext context = start("spring.datasource.url=" + Service.MARIADB)) {
             Guard guard = Guard.unsigned(context.getBean(DataSource.class));
             guard.createTable();
-            assertEquals(warns, collectWarnings("assent.client", "This may be", () -> assertThrows(ArithmeticException.class,
+            forgetWarnings();
+            assertEquals(warns, collectWarnings("assent.client", "A failed effect", () -> assertThrows(ArithmeticException.class,
                     () -> guard.consumeMessage("credits", any -> "" + UUID.randomUUID(), (connection, call) -> {
                         context.getBean(JdbcTemplate.class).update("insert into scratch values (1)");
                         throw new ArithmeticException();
-                    }))).toString().contains("MyISAM"));
+                    }))).size() == 1);
         } finally {
             Service.connect(Service.MARIADB).execute("drop table scratch");
         }
@@ -326,26 +239,6 @@ class ListenerTest {
     }
 
     @Test
-    void workThatNoRollbackForCannotKeepInAnEffectCausesAWarning() throws Exception {
-        int account = openAccount(POSTGRESQL);
-        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Listener.class, Declines.class)
-                .web(WebApplicationType.NONE).run("--assent.nodes=" + Service.NODES, "--spring.datasource.url=" + POSTGRESQL)) {
-            Declines declines = context.getBean(Declines.class);
-            Runnable write = () -> context.getBean(JdbcTemplate.class).update(CREDIT, account);
-            Runnable fail = () -> Math.floorDiv(1, 0);
-            Runnable both = () -> List.of(write, fail).forEach(Runnable::run);
-            List<Runnable> effects = List.of(() -> declines.run(fail), () -> declines.runApart(both), () -> {
-                declines.run(write);
-                fail.run();
-            }, () -> declines.run(both));
-            assertEquals(List.of(false, false, false, true), effects.stream().map(effect -> collectWarnings("assent.spring",
-                    "This may be", () -> assertThrows(ArithmeticException.class, () -> context.getBean(Listener.class)
-                            .consume((connection, call) -> effect.run()))).toString().contains("has noRollbackFor")).toList());
-        }
-        assertEquals(1, Service.readBalance(POSTGRESQL, account));
-    }
-
-    @Test
     void aTransactionThatIsOpenAtTheEndIsReported() throws Exception {
         for (int leaks = 0; leaks < 2; leaks++) {
             ConfigurableApplicationContext context = start("assent.datasource-resource=bank-a");
@@ -357,21 +250,11 @@ class ListenerTest {
     }
 
     @Test
-    void aSagaStepWithoutACompensationIsReported() {
-        try (ConfigurableApplicationContext context = start("")) {
-            assertEquals(List.of(0, 1), Stream.of("", null).map(undo -> collectWarnings("assent.client", "This may be",
-                    () -> context.getBean(AssentClient.class).saga(UUID.randomUUID().toString())
-                            .step(Step.of("first", "", null).compensate(undo)).step(Step.of("last", "", null))
-                            .submit(Duration.ZERO)).size()).toList());
-        }
-    }
-
-    @Test
     void aLazyProxyLendsTheGuardsOwnConnection() {
         int account = openAccount(POSTGRESQL);
         try (ConfigurableApplicationContext context = start("assent.strict=all")) {
             DataSource lazy = new LazyConnectionDataSourceProxy(context.getBean(DataSource.class));
-            assertEquals(List.of(), collectWarnings("assent.spring", "", () -> Guard.unsigned(lazy).consume("credits",
+            assertEquals(List.of(), Findings.collect(() -> Guard.unsigned(lazy).consume("credits",
                     UUID.randomUUID().toString(), (connection, call) -> new JdbcTemplate(lazy).update(CREDIT, account))));
         }
         assertEquals(1, readBalance(POSTGRESQL, account));
@@ -392,7 +275,7 @@ class ListenerTest {
     void aThreadThatEntersTheGuardItselfIsNoWorker() {
         int account = openAccount(POSTGRESQL);
         try (ConfigurableApplicationContext context = start("assent.strict=all")) {
-            assertEquals(List.of(), collectWarnings("assent.jta", "This may be", () -> {
+            assertEquals(List.of(), Findings.collect(() -> {
                 for (int i = 0; i < 2; i++) {
                     FutureTask<Void> task = new FutureTask<>(
                             () -> context.getBean(Listener.class).creditInOwnTransaction(account), null);

@@ -4,9 +4,7 @@ import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.Call;
 import assent.client.Guard;
@@ -21,7 +19,6 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.Callable;
@@ -46,40 +43,39 @@ import org.springframework.web.bind.annotation.RestController;
 /** A handler enters the guard, mostly in a transaction of its own, and then returns a status instead of throwing. */
 class OwnTransactionTest {
     private static final HttpClient HTTP = HttpClient.newHttpClient();
-    private static final String DECLINED = "has committed its guard row, but responds with";
 
     /** The first call makes the change {@code write} and responds with {@code status}. The second one adds 10. */
-    private record Situation(String path, String write, int status, String nextOp, long balance, String warning) {
+    private record Situation(String path, String write, int status, String nextOp, long balance) {
     }
 
     private static final List<Situation> SITUATIONS = List.of(
-            new Situation("returns", "none", 409, "compensate", 0, null),
-            new Situation("returns", "lock", 409, "compensate", 0, null),
-            new Situation("consumes", "none", 200, "action", 0, null),
-            new Situation("returns", "none", 503, "action", 10, null),
-            new Situation("returns", "none", 425, "action", 10, null),
-            new Situation("returns", "sql", 200, "action", 1, null),
-            new Situation("returns", "sql", 503, "action", 1, null),
-            new Situation("sets", "none", 409, "compensate", 0, null),
-            new Situation("consumes", "none", 503, "action", 10, null),
-            new Situation("inner", "sql", 200, "compensate", 11, null),
-            new Situation("inner", "none", 409, "compensate", 10, DECLINED),
-            new Situation("inner2", "none", 503, "action", 0, DECLINED),
-            new Situation("returns", "entity", 409, "compensate", 11, DECLINED),
-            new Situation("consumes", "removal", 409, "action", 0, DECLINED),
-            new Situation("handles", "sql", 409, "compensate", 11, DECLINED),
-            new Situation("handles", "sql", 200, "compensate", 11, null),
-            new Situation("saysFailure", "sql", 200, "compensate", 11, DECLINED),
-            new Situation("later", "sql", 409, "compensate", 11, DECLINED),
-            new Situation("later", "sql", 200, "action", 1, null),
-            new Situation("returns", "refusal", 409, "compensate", 0, null),
-            new Situation("handles", "refusal", 409, "compensate", 0, null),
-            new Situation("sets", "sql", 409, "compensate", 11, DECLINED),
-            new Situation("plain", "commit", 200, "action", 0, null),
-            new Situation("plain", "none", 503, "action", 0, null),
-            new Situation("plain", "none", 200, "action", 0, "has not committed the connection"),
-            new Situation("undoesNothing", "sql", 200, "compensate", 1, "compensate at"),
-            new Situation("returns", "none", 200, "compensate", 10, "has changed no row"));
+            new Situation("returns", "none", 409, "compensate", 0),
+            new Situation("returns", "lock", 409, "compensate", 0),
+            new Situation("consumes", "none", 200, "action", 0),
+            new Situation("returns", "none", 503, "action", 10),
+            new Situation("returns", "none", 425, "action", 10),
+            new Situation("returns", "sql", 200, "action", 1),
+            new Situation("returns", "sql", 503, "action", 1),
+            new Situation("sets", "none", 409, "compensate", 0),
+            new Situation("consumes", "none", 503, "action", 10),
+            new Situation("inner", "sql", 200, "compensate", 11),
+            new Situation("inner", "none", 409, "compensate", 10),
+            new Situation("inner2", "none", 503, "action", 0),
+            new Situation("returns", "entity", 409, "compensate", 11),
+            new Situation("consumes", "removal", 409, "action", 0),
+            new Situation("handles", "sql", 409, "compensate", 11),
+            new Situation("handles", "sql", 200, "compensate", 11),
+            new Situation("saysFailure", "sql", 200, "compensate", 11),
+            new Situation("later", "sql", 409, "compensate", 11),
+            new Situation("later", "sql", 200, "action", 1),
+            new Situation("returns", "refusal", 409, "compensate", 0),
+            new Situation("handles", "refusal", 409, "compensate", 0),
+            new Situation("sets", "sql", 409, "compensate", 11),
+            new Situation("plain", "commit", 200, "action", 0),
+            new Situation("plain", "none", 503, "action", 0),
+            new Situation("plain", "none", 200, "action", 0),
+            new Situation("undoesNothing", "sql", 200, "compensate", 1),
+            new Situation("returns", "none", 200, "compensate", 10));
 
     @EnableAutoConfiguration
     @RestController
@@ -196,14 +192,10 @@ class OwnTransactionTest {
                 int id = openAccount(database);
                 String xid = UUID.randomUUID().toString();
                 String url = "http://127.0.0.1:" + port + "/" + one.path + "?id=" + id + "&other=" + other;
-                List<Integer> statuses = new ArrayList<>();
-                String warnings = String.valueOf(collectWarnings("assent.spring", "", () -> {
-                    statuses.add(post(url + "&write=" + one.write + "&status=" + one.status, xid, "action"));
-                    statuses.add(post(url + "&write=second&status=200", xid, one.nextOp));
-                }));
+                List<Integer> statuses = List.of(post(url + "&write=" + one.write + "&status=" + one.status, xid, "action"),
+                        post(url + "&write=second&status=200", xid, one.nextOp));
                 assertEquals(List.of(one.status, 200), statuses, one.toString());
                 assertEquals(one.balance, readBalance(database, id), one.toString());
-                assertTrue(one.warning == null ? warnings.length() <= 2 : warnings.contains(one.warning), one + warnings);
             }
         }
     }

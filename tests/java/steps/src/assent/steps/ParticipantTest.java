@@ -4,7 +4,6 @@ import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -18,7 +17,6 @@ import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.LockModeType;
-import jakarta.servlet.Filter;
 import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
@@ -41,7 +39,6 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Supplier;
 import java.util.logging.Level;
 import java.util.logging.Logger;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -71,8 +68,6 @@ import org.springframework.web.bind.annotation.ResponseStatus;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
-import org.springframework.web.servlet.HandlerInterceptor;
-import org.springframework.web.servlet.handler.MappedInterceptor;
 
 /** A handler with {@code Guard.handle} gets each call twice, on HikariCP and on a pool of assent. */
 class ParticipantTest {
@@ -87,7 +82,7 @@ class ParticipantTest {
     }
 
     private static final List<Situation> SITUATIONS = List.of(
-            new Situation("before", "action", "before or after", 3, 1), // the first write precedes any evidence
+            new Situation("before", "action", "before or after", 3, 2), // only the later call of the guard is refused
             new Situation("after", "action", "before or after", 3, 1),
             new Situation("entityAfter", "try", "before or after", 3, 1),
             new Situation("after", "compensate", "before or after", 2, 0),
@@ -131,25 +126,6 @@ class ParticipantTest {
         @Bean
         static SecurityFilterChain permitAll(HttpSecurity http) throws Exception {
             return http.csrf(csrf -> csrf.disable()).build();
-        }
-
-        @Bean
-        static Filter skipInFilter() {
-            return (request, response, chain) -> {
-                if (!"filter".equals(request.getParameter("skip"))) {
-                    chain.doFilter(request, response);
-                }
-            };
-        }
-
-        @Bean
-        static MappedInterceptor skipInInterceptor() {
-            return new MappedInterceptor(null, new HandlerInterceptor() {
-                @Override
-                public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
-                    return !"interceptor".equals(request.getParameter("skip"));
-                }
-            });
         }
 
         @Bean
@@ -391,62 +367,38 @@ class ParticipantTest {
         Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
         String[] pool = jta ? new String[] {"assent.datasource-resource=bank-a", "assent.propagation.join=true",
             "assent.propagation.key=" + Service.KEY} : new String[0];
-        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(pool)
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class)
+                .properties(Service.DIAGNOSTICS).properties(pool)
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
                         list == null ? "assent.intended="
                                 : "assent." + list + "=separate-writes,shared-guards,empty-actions,failed-requests,locks,"
                                         + "sent-requests")
                 .run()) {
-            if (jta) {
-                checkRoutesWithoutTransaction(port);
-            }
             for (Situation situation : SITUATIONS) {
                 boolean doubtful = situation.text != null && !"intended".equals(list);
                 boolean refuses = "refused".equals(list) || strict.equals("all") && situation.isRefusedByAll();
-                check(port, situation, doubtful && refuses, doubtful && !refuses);
+                check(port, situation, doubtful && refuses, doubtful && !refuses && !situation.path.equals("functionAfter"));
             }
             boolean warns = !"intended".equals(list);
             check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, warns);
-            check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, warns);
-            check(port, new Situation("cached", "action", "without having entered", 0, 0), false, warns);
-            check(port, new Situation("cached", "try", "without having entered", 0, 0), false, warns); // its first call
-            check(port, new Situation("loop", "action", "enters the guard again", 1, 1), false, warns);
+            check(port, new Situation("loop", "action", null, 1, 1), false, false);
             check(port, new Situation("static/isRun", "action", null, 1, 1), false, false);
-            check(port, new Situation("static/isSuccess", "action", "has not returned RUN", 2, 2), false, warns);
+            check(port, new Situation("static/isSuccess", "action", null, 2, 2), false, false);
             check(port, new Situation("nothing", "cancel", null, 0, 0), false, false);
-            check(port, new Situation("unguarded", "try", null, 2, 2), false, false);
-            check(port, new Situation("nothing", "cancel", "writes without the guard", 0, 0), false, warns);
-            URI unguarded = URI.create("http://127.0.0.1:" + port + "/action/unguarded/" + openAccount(POSTGRESQL));
-            assertEquals(warns, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest.newBuilder(unguarded)
-                    .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),
-                    HttpResponse.BodyHandlers.discarding())).toString().contains("may be applied twice"));
-            for (int status : new int[] {404, 409}) {
-                URI uri = URI.create("http://127.0.0.1:" + port + "/action/status/" + status);
-                assertEquals(warns && status == 404, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest
-                        .newBuilder(uri).headers("Assent-Op", "action", "Assent-Attempt", "0")
-                        .POST(HttpRequest.BodyPublishers.noBody()).build(), HttpResponse.BodyHandlers.discarding()))
-                        .toString().contains("the coordinator repeats it"));
-            }
             checkFailedCallback(port);
-            checkInterceptedCall(port, jta ? "filter" : "interceptor");
             checkRefusalBeforeCommit(Guard.unsigned(context.getBean(JdbcTemplate.class).getDataSource()));
-            for (String client : List.of("template", "webClient")) {
-                checkRequest(port, client + "/POST", 200, List.of());
-                checkRequest(port, client + "/GET", 409, List.of());
-                checkRequest(port, client + "/POST", 409, "intended".equals(list) ? List.of() : List.of(true));
-            }
             check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
             check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
                     "refused".equals(list), list == null);
-            assertEquals(List.of(), collectWarnings("assent.spring", "This may be",
-                    () -> assertEquals(200, send(port, "y" + port, "action", "advised/declined", 0).statusCode())));
-            assertEquals(List.of(), collectWarnings("assent.spring", "This may be",
-                    () -> assertEquals(200, send(port, "z" + port, "compensate", "async/empty", 0).statusCode())));
+            assertEquals(List.of(), Findings.collect(() -> assertEquals(200, send(port, "y" + port, "action", "advised/declined",
+                    0).statusCode())));
+            assertEquals(List.of(), Findings.collect(() -> assertEquals(200, send(port, "z" + port, "compensate", "async/empty",
+                    0).statusCode())));
             for (String path : List.of("dropsStatus", "forwards", "dropsException", "advised/before", "advised/within",
                     "async/refuses", "async/throws")) {
                 int status = path.matches("dropsStatus|forwards|async/refuses") ? 409 : 500;
-                List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
+                List<String> warnings = Findings.collect(() -> assertEquals(
                         "refused".equals(list) ? status : 200,
                         send(port, "x" + port, "action", path, 0).statusCode()));
                 assertEquals(list == null ? List.of(true) : List.of(), warnings.stream()
@@ -462,6 +414,7 @@ class ParticipantTest {
         try (HikariDataSource pool = new HikariDataSource()) {
             pool.setJdbcUrl(POSTGRESQL);
             try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class)
+                    .properties(Service.DIAGNOSTICS)
                     .initializers((GenericApplicationContext c) -> c.registerBean(DataSource.class,
                             () -> new LazyConnectionDataSourceProxy(pool), definition -> definition.setPrimary(true)))
                     .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
@@ -486,7 +439,8 @@ class ParticipantTest {
         int port = Service.findFreePort();
         String database = isPostgresql ? POSTGRESQL : MARIADB;
         int account = openAccount(database);
-        ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(
+        ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class)
+                .properties(Service.DIAGNOSTICS).properties(
                 "assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                 "spring.datasource.url=" + database + (isPostgresql ? "" : "&sessionVariables=innodb_snapshot_isolation=OFF"),
                 "spring.jpa.open-in-view=" + way.equals("view"),
@@ -497,7 +451,7 @@ class ParticipantTest {
             Participant participant = context.getBean(Participant.class);
             String message = UUID.randomUUID().toString();
             Supplier<String> deliver = () -> participant.consume(message, account, way.startsWith("late"));
-            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> responses.addAll(
+            List<String> warnings = Findings.collect(() -> responses.addAll(
                     way.endsWith("listener") ? List.of(deliver.get(), deliver.get())
                             : callTwice(port, "action", "race", account)));
             assertTrue(responses.get(0).contains(refused == null ? "status 200" : "Account.balance"), responses.get(0));
@@ -511,49 +465,12 @@ class ParticipantTest {
     private static void check(int port, Situation situation, boolean refused, boolean warned) {
         int account = openAccount(POSTGRESQL);
         List<String> responses = new ArrayList<>();
-        List<String> warnings = new ArrayList<>();
-        warnings.addAll(collectWarnings("assent.jta", "This may be", () -> warnings.addAll(collectWarnings("assent.spring",
-                "This may be", () -> responses.addAll(callTwice(port, situation.op, situation.path, account))))));
+        List<String> warnings = Findings.collect(() -> responses.addAll(callTwice(port, situation.op, situation.path, account)));
         String found = situation + ": " + responses + warnings;
         assertTrue(responses.stream().allMatch(each -> each.contains(refused ? situation.text : "status 200")), found);
         assertEquals(warned ? List.of(true) : List.of(),
                 warnings.stream().map(each -> each.contains("" + situation.text)).toList(), found);
         assertEquals(refused ? situation.refusedBalance : situation.balance, readBalance(POSTGRESQL, account), found);
-    }
-
-    private static void checkRequest(int port, String way, int status, List<Boolean> expected) {
-        List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(status,
-                send(port, UUID.randomUUID().toString(), "action", "sends/" + way, status).statusCode()));
-        assertEquals(expected, warnings.stream().map(each -> each.matches(".*request to \\S+:" + port + " and.*")).toList(),
-                warnings.toString());
-    }
-
-    /** The warning may follow the response. */
-    private static void checkRoutesWithoutTransaction(int port) throws Exception {
-        List<String> paths = new CopyOnWriteArrayList<>();
-        Logger log = Logger.getLogger("assent.spring");
-        Level level = log.getLevel();
-        log.setLevel(Level.WARNING);
-        log.setFilter(entry -> !(entry.getMessage().startsWith("A request to") && paths.add("" + entry.getParameters()[0])));
-        try {
-            callTwice(port, "compensate", "nothing", 0);
-            for (String route : List.of("action", "action", "try")) {
-                HTTP.send(HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + route + "/unguarded/0"))
-                        .POST(HttpRequest.BodyPublishers.noBody()).build(), HttpResponse.BodyHandlers.discarding());
-            }
-            Service.await("a warning for each route", () -> paths.size() >= 2);
-        } finally {
-            log.setFilter(null);
-            log.setLevel(level);
-        }
-        assertEquals(List.of("/action/unguarded/0", "/try/unguarded/0"), paths.stream().sorted().toList());
-    }
-
-    /** The first call of a path shows it, and the warning comes once. */
-    private static void checkInterceptedCall(int port, String skipper) {
-        assertEquals(List.of(true, false, false), Stream.of(skipper, "none", skipper).map(skip -> collectWarnings("assent.spring",
-                "This may be", () -> assertEquals(200, send(port, "z", "action", "unguarded", "-1?skip=" + skip).statusCode()))
-                .toString().contains("interceptor reports success")).toList());
     }
 
     private static void checkRefusalBeforeCommit(Guard guard) throws SQLException {

@@ -9,8 +9,6 @@ import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import assent.client.internal.Slots;
-import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import com.sun.net.httpserver.HttpServer;
@@ -28,7 +26,6 @@ import java.util.function.Function;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -97,7 +94,6 @@ class PedanticTest {
         CompletableFuture<String> caller = CompletableFuture.supplyAsync(() -> s.run(false, () -> {
             s.stock.delegate(store(() -> s.stock.add(account, -5, Way.JPA)),
                     store(() -> s.stock.add(account, refund.get(), Way.JPA)));
-            forgetSteps();
             begun.complete(s.jta.getTransactionKey());
         }));
         String xid = begun.get(2, TimeUnit.MINUTES);
@@ -107,12 +103,6 @@ class PedanticTest {
         refund.set(5);
         Service.awaitEnd(caller.get(2, TimeUnit.MINUTES));
         assertEquals(0, readBalance(s.database, account));
-    }
-
-    /** As if the callback had reached another instance. */
-    private void forgetSteps() {
-        DirectFieldAccessor fields = new DirectFieldAccessor(s.context.getBean(StepTester.class));
-        fields.setPropertyValue("runner.committed", new Slots<>());
     }
 
     /** It has changed no entity, so its result stays empty. */

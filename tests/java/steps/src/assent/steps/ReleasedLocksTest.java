@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.CLIENT;
 import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
@@ -32,7 +32,7 @@ class ReleasedLocksTest {
                 "insert into trolley values (1, 0)", "create table trolley_item (trolley int references trolley (id))");
         try (Service s = new Service(database, new int[] {Service.findFreePort()}, "assent.datasource-resource=" + resource,
                 "shop.scripts=true")) {
-            s.jta.doubtPolicy().setRefused(Set.of(DoubtfulWork.LOCKS), true);
+            s.findPolicy().setRefused(Set.of(DoubtfulWork.LOCKS), true);
             int account = openAccount(database);
             Code lock = () -> s.jdbc().queryForList("select n from trolley where id = 1 for update");
             Code update = () -> s.jdbc().update("update trolley set n = n + 1 where id = 1");
@@ -43,12 +43,12 @@ class ReleasedLocksTest {
             };
             Code hold = createStep(s, account, lock);
             for (Code write : List.of(update, createStep(s, account, update))) {
-                assertWarns(s, WARNING + "trolley", () -> s.run(true, combine(hold, write)));
+                assertFinds(s, WARNING + "trolley", () -> s.run(true, combine(hold, write)));
             }
             for (Code work : List.of(combine(hold, lock, update), combine(hold, createStep(s, account, lock, update)),
                     combine(createStep(s, account, lock, update), update), combine(createStep(s, account, update), hold),
                     combine(hold, insert), combine(createStep(s, account, refer), update), update)) {
-                assertWarns(s, null, () -> s.run(true, work));
+                assertFinds(s, null, () -> s.run(true, work));
             }
             if (resource.equals("bank-a")) {
                 checkEntities(s, account);
@@ -65,7 +65,7 @@ class ReleasedLocksTest {
             entities.find(Shop.Account.class, account, LockModeType.PESSIMISTIC_WRITE);
             s.jdbc().update("insert into trolley_item values (1)");
         }), 0);
-        assertWarns(s, WARNING + "account",
+        assertFinds(s, WARNING + "account",
                 () -> s.run(true, combine(hold, () -> entities.find(Shop.Account.class, account).balance++)));
     }
 

@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
@@ -20,12 +20,10 @@ import java.net.http.HttpResponse;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.function.Function;
 import org.junit.jupiter.api.Test;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.web.client.RestTemplate;
 
 /** Requests that report success, or are ignored, although the work that their caller expects has not been done. */
 class RequiredPathsTest {
@@ -40,37 +38,13 @@ class RequiredPathsTest {
     }
 
     @Test
-    void anEntryThatProtectsNothingIsReported() {
+    void anEntryThatIsNoPathIsRefused() {
         for (String entry : List.of("/run/.*", "/run/[0-9]+", "/run/$")) {
             assertRefused("is not a path", () -> start(entry));
         }
         try (Service s = start("/shop/run/*,/caf%C3%A9")) {
             assertEquals(List.of("/shop/caf%C3%A9"), collectWarnings("assent.spring", "A request to {0} is refused",
                     () -> assertEquals(List.of(400, 400), List.of(post(s.url + "/caf%C3%A9"), post(s.url + "/caf%C3%A9")))));
-            assertEquals(List.of("/shop"),
-                    collectWarnings("assent.spring", "An entry of", () -> post(s.url + "/run/" + store(() -> { }))));
-        }
-    }
-
-    @Test
-    void aChangingRequestToAPathThatIsNotListedIsReported() {
-        for (String entries : List.of("", "/runs/*", "optional:/runs/*", "optional:/run/*", "optional:/**,/run/*")) {
-            try (Service s = start(entries)) {
-                int account = Service.openAccount(POSTGRESQL);
-                Code credit = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
-                Function<Code, Integer> countWarnings = work -> collectWarnings("assent.spring", "A joined request to {0} writes",
-                        () -> s.run(true, () -> s.call(s, work))).size();
-                boolean isListed = entries.endsWith("/run/*");
-                boolean isRequired = entries.endsWith(",/run/*");
-                s.jta.setIntendedWork(Set.of());
-                assertWarns(s, isRequired ? "has changed no row" : isListed ? null : "If it is a lookup",
-                        () -> assertEquals(0, countWarnings.apply(() -> { })));
-                assertEquals(0, countWarnings.apply(() -> s.stock.take(account, 1, Way.JDBC)));
-                assertEquals(isListed ? 0 : 1, countWarnings.apply(credit), entries);
-                assertEquals(0, countWarnings.apply(credit));
-                assertEquals(isListed ? 0 : 1, collectWarnings("assent.spring", "A request to {0} has no",
-                        () -> assertEquals(isRequired ? 400 : 200, post(s.url + "/run/" + store(() -> { })))).size(), entries);
-            }
         }
     }
 
@@ -89,23 +63,6 @@ class RequiredPathsTest {
     }
 
     @Test
-    void aRollbackAfterARequestOfAPlainClientIsReported() {
-        try (Service s = start("optional:/**")) {
-            int account = Service.openAccount(POSTGRESQL);
-            Code credit = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
-            for (Code plain : List.<Code>of(() -> post(s.url + "/run/" + store(credit)),
-                    () -> new RestTemplate().postForEntity(s.url + "/run/" + store(credit), null, String.class))) {
-                assertWarns(s, "is not intercepted", () -> s.run(false, plain));
-                assertWarns(s, null, () -> s.run(true, plain));
-                assertWarns(s, "may roll back with its caller", () -> s.run(false, () -> s.call(s, plain)));
-            }
-            assertWarns(s, null, () -> s.run(false, () -> s.call(s, () -> { })));
-            assertWarns(s, null, () -> s.run(false, () -> post(s.url.replace("127.0.0.1", "localhost") + "/missing")));
-            assertEquals(12, Service.readBalance(POSTGRESQL, account));
-        }
-    }
-
-    @Test
     void aChangeThatAReadOnlyMethodOfAPostDropsIsReported() {
         try (Service s = start("optional:/**")) {
             s.jta.setIntendedWork(Set.of());
@@ -115,7 +72,7 @@ class RequiredPathsTest {
             TransactionTemplate lookup = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
             lookup.setReadOnly(true);
             for (int amount : List.of(0, 1)) {
-                assertWarns(s, amount == 0 ? null : "the caller of its joined request commits", () -> s.run(true, () -> s.call(s,
+                assertFinds(s, amount == 0 ? null : "the caller of its joined request commits", () -> s.run(true, () -> s.call(s,
                         () -> lookup.execute(status -> entities.find(Shop.Account.class, account).balance += amount))));
             }
             assertEquals(0, Service.readBalance(POSTGRESQL, account));
@@ -130,15 +87,15 @@ class RequiredPathsTest {
             RepetitionChecks http = new RepetitionChecks(s, s, true);
             Code nothing = () -> { };
             Code take = () -> s.stock.take(account, 1, Way.JDBC);
-            assertWarns(s, "after a redirect",
+            assertFinds(s, "after a redirect",
                     () -> s.run(true, () -> http.follow("POST", http.redirect(307, nothing, nothing))));
-            assertWarns(s, null, () -> s.run(true, () -> http.follow("POST", http.redirect(307, nothing, take))));
+            assertFinds(s, null, () -> s.run(true, () -> http.follow("POST", http.redirect(307, nothing, take))));
             for (Code work : List.of(nothing, take)) {
                 URI uri = URI.create(s.url + "/run/" + store(() -> {
                     work.run();
                     throw new ArithmeticException();
                 }));
-                assertWarns(s, work == take ? "has thrown" : null, () -> s.run(true, () -> http.follow("GET", uri)));
+                assertFinds(s, work == take ? "has thrown" : null, () -> s.run(true, () -> http.follow("GET", uri)));
             }
         }
     }

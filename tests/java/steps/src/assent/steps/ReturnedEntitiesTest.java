@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static org.junit.jupiter.api.Assertions.assertEquals;
@@ -25,19 +25,16 @@ import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
 import org.hibernate.Hibernate;
-import org.hibernate.LazyInitializationException;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
-import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.web.client.RestClientException;
 
 /** What a caller changes in the associations of a step's result is lost, because that entity is detached. */
 class ReturnedEntitiesTest {
@@ -187,7 +184,7 @@ class ReturnedEntitiesTest {
     }
 
     private static void check(String warning, int totalWeight, boolean withPieces, Consumer<Parcel> change) {
-        assertWarns(s, warning, () -> {
+        assertFinds(s, warning, () -> {
             int id = openAccount(POSTGRESQL);
             Service.connect(POSTGRESQL).execute("insert into returned_parcel values (" + id + ", 0); insert into piece values ("
                     + id + ", " + id + ", 1)");
@@ -202,7 +199,7 @@ class ReturnedEntitiesTest {
     void aCompensationThatSavesAnOutdatedResultCausesAWarning(boolean merges, int later, int weight) {
         int id = openAccount(POSTGRESQL);
         Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 1)");
-        List<String> warnings = StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(false, () -> {
+        List<String> warnings = Findings.collect(() -> Service.awaitEnd(s.run(false, () -> {
             s.context.getBean(Depot.class).weigh(id, merges);
             Service.connect(POSTGRESQL).update("update piece set weight = weight + ? where id = ?", later, id);
         })));
@@ -218,8 +215,7 @@ class ReturnedEntitiesTest {
         if (!undo.equals("remove")) {
             Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 0)");
         }
-        ((Set<?>) new DirectFieldAccessor(s.context.getBean(StepTester.class)).getPropertyValue("runner.doubts.warned")).clear();
-        List<String> warnings = StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(false, () -> {
+        List<String> warnings = Findings.collect(() -> Service.awaitEnd(s.run(false, () -> {
             s.context.getBean(Depot.class).stack(id, undo);
             Service.connect(POSTGRESQL).update("update piece set weight = weight + ? where id = ?", later, id);
         })));
@@ -236,7 +232,7 @@ class ReturnedEntitiesTest {
     void aCallbackThatDoesNotFitTheAmountsOfItsStepCausesAWarning(String done, String later, boolean commits, String warning) {
         int id = openAccount(POSTGRESQL);
         Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 10)");
-        String found = StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(commits,
+        String found = Findings.collect(() -> Service.awaitEnd(s.run(commits,
                 () -> s.context.getBean(Depot.class).move(id, done, later)))).toString();
         assertTrue(found.matches(warning == null ? "\\[]" : ".*" + warning + ".*"), found);
     }
@@ -257,17 +253,6 @@ class ReturnedEntitiesTest {
                 .contains("has changed the field scans"));
     }
 
-    @Test
-    void theCauseAtTheEndOfAChainReachesTheFirstCaller() {
-        Dispatcher caller = s.context.getBean(Dispatcher.class);
-        Throwable[] notes = assertThrows(RestClientException.class, () -> caller.run(() -> s.call(s, () -> {
-            assertThrows(RestClientException.class, () -> s.call(s, s.jta::setRollbackOnly));
-            throw new AssertionError("no exception handler takes it");
-        }))).getSuppressed();
-        assertEquals(1, notes.length);
-        assertTrue(notes[0].getMessage().matches(".* 500: CONFLICT: POST .* 500: cannot vote.*"), notes[0].getMessage());
-    }
-
     @ParameterizedTest
     @CsvSource({"REPEATABLE_READ, false", "READ_COMMITTED, true"})
     void anOverwrittenNumberCausesAWarningUnlessTheServerRefusesALoss(Isolation level, boolean isReported) {
@@ -276,7 +261,7 @@ class ReturnedEntitiesTest {
         caller.setIsolationLevel(level.value());
         int overwrite = Shop.store(() -> s.jdbc().update("update account set balance = ? where id = ?",
                 s.jdbc().queryForObject("select balance from account where id = ?", Integer.class, id) + 1, id));
-        assertEquals(isReported, StepsTest.collectWarnings("assent.spring", "", () -> caller.executeWithoutResult(
+        assertEquals(isReported, Findings.collect(() -> caller.executeWithoutResult(
                 status -> s.stock.delegate(overwrite, overwrite))).toString().contains("reads a number of account"));
     }
 
@@ -297,27 +282,8 @@ class ReturnedEntitiesTest {
         Service.connect(POSTGRESQL).update("insert into returned_parcel values (?, 0, ?)", id, id);
         Service.connect(POSTGRESQL).update("insert into piece values (?, null, 1)", id);
         Depot depot = s.context.getBean(Depot.class);
-        assertWarns(s, null, () -> s.run(true, () -> depot.load(id, false)));
-        assertWarns(s, "Piece.scans", () -> s.run(true, () -> depot.load(id, false).label.scan()));
-    }
-
-    @Test
-    void theErrorOfALazyCollectionNamesTheStep() {
-        int id = openAccount(POSTGRESQL);
-        Service.connect(POSTGRESQL).update("insert into returned_parcel values (?, 0)", id);
-        Depot depot = s.context.getBean(Depot.class);
-        Dispatcher caller = s.context.getBean(Dispatcher.class);
-        Throwable[] notes = assertThrows(LazyInitializationException.class, () -> caller.run(() -> caller.run(() -> {
-            depot.load(id, false);
-            depot.load(id, false).pieces.size();
-        }))).getSuppressed();
-        assertEquals(1, notes.length);
-        assertTrue(notes[0].getMessage().matches("the step .*load .*Parcel.pieces.*"), notes[0].getMessage());
-        Parcel detached = entities.find(Parcel.class, id);
-        assertEquals(0, assertThrows(LazyInitializationException.class, () -> caller.run(() -> {
-            depot.load(id, true);
-            detached.pieces.size();
-        })).getSuppressed().length);
+        assertFinds(s, null, () -> s.run(true, () -> depot.load(id, false)));
+        assertFinds(s, "Piece.scans", () -> s.run(true, () -> depot.load(id, false).label.scan()));
     }
 
     @Test

@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.CLIENT;
 import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
@@ -17,8 +17,6 @@ import javax.sql.DataSource;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.jdbc.datasource.DriverManagerDataSource;
-import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 
 /** A write to another database that outlives a rollback is reported. */
 class SecondDatabaseTest {
@@ -37,7 +35,7 @@ class SecondDatabaseTest {
             JdbcTemplate second = new JdbcTemplate(s.context.getBean(names.get(1), DataSource.class));
             Code first = () -> s.jdbc().update(CREDIT, account);
             Code other = () -> second.update(CREDIT, account);
-            assertWarns(s, null, () -> s.run(true, () -> {
+            assertFinds(s, null, () -> s.run(true, () -> {
                 other.run();
                 runInSavepoint(s, () -> List.of(first, () -> second.execute("select 1")).forEach(Shop::run));
                 try (Connection connection = s.jdbc().getDataSource().getConnection()) {
@@ -45,16 +43,11 @@ class SecondDatabaseTest {
                 }
                 List.of(other, first).forEach(Shop::run);
             }));
-            assertWarns(s, "cannot undo the write", () -> s.run(true, () -> runInSavepoint(s, () -> {
+            assertFinds(s, "cannot undo the write", () -> s.run(true, () -> runInSavepoint(s, () -> {
                 first.run();
                 other.run();
             })));
             assertEquals(List.of(2L, 6L), databases.stream().map(database -> readBalance(database, account)).toList());
-
-            JdbcTemplate own = new JdbcTemplate(new LazyConnectionDataSourceProxy(new DriverManagerDataSource(databases.get(1))));
-            assertWarns(s, null, () -> s.run(true, () -> own.execute("select 1")));
-            assertWarns(s, "that is no bean", () -> s.run(false, () -> own.update(CREDIT, account)));
-            assertEquals(8, readBalance(databases.get(1), account));
         }
     }
 }

@@ -2,6 +2,7 @@ package assent.steps;
 
 import assent.client.AssentClient;
 import assent.jta.AssentJta;
+import assent.jta.diagnostics.DoubtPolicy;
 import assent.steps.Shop.Code;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -26,6 +27,9 @@ final class Service implements AutoCloseable {
     static final String POSTGRESQL = System.getenv("TEST_POSTGRESQL") + LOGIN;
     static final String MARIADB = System.getenv("TEST_MARIADB") + LOGIN;
     static final String KEY = "k".repeat(32);
+    /** A setting that loads the diagnostics, and refuses nothing that these tests do. */
+    static final String DIAGNOSTICS = "assent.outbox-unlocked=fail";
+    static final String NO_DIAGNOSTICS = "assent.outbox-unlocked=warn";
     static final String ADD_ONE = "create or replace function add_one(int) returns void language sql as "
             + "'update account set balance = balance + 1 where id = $1'";
     static final AssentClient CLIENT = AssentClient.builder(NODES).build();
@@ -50,7 +54,8 @@ final class Service implements AutoCloseable {
                 "server.servlet.context-path=/shop", "server.shutdown=immediate", "spring.datasource.url=" + database,
                 "assent.steps.url=" + url, "assent.propagation.key=" + KEY, "assent.propagation.join=true",
                 "assent.propagation.required=/**", "assent.propagation.services=" + services,
-                "assent.intended=failed-requests", "logging.level.assent.spring=off").properties(properties).run();
+                "assent.intended=failed-requests", "logging.level.assent.spring=off", DIAGNOSTICS)
+                .properties(properties).run();
         this.stock = context.getBean(Shop.Stock.class);
         this.jta = context.getBean(AssentJta.class);
     }
@@ -118,6 +123,10 @@ final class Service implements AutoCloseable {
     /** Runs the work in a request to the other service. */
     void call(Service other, Code work) {
         context.getBean(RestTemplate.class).postForEntity(other.url + "/run/" + Shop.store(work), null, String.class);
+    }
+
+    DoubtPolicy findPolicy() {
+        return context.getBean(DoubtPolicy.class);
     }
 
     JdbcTemplate jdbc() {

@@ -1,12 +1,11 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -22,7 +21,6 @@ import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Id;
 import jakarta.persistence.Table;
 import jakarta.persistence.Version;
-import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -37,7 +35,6 @@ import java.util.logging.Level;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
-import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -136,50 +133,17 @@ class SpringSemanticsTest {
         Code slow = () -> runMethod(1, () -> List.of(add, pause).forEach(Shop::run));
         Shop.Plain plain = s.context.getBean(Shop.Plain.class);
         String text = "has exceeded its timeout";
-        assertWarns(s, text, () -> Service.awaitEnd(s.run(true, () -> s.call(s, slow))));
-        assertWarns(s, text, () -> s.run(true, () -> plain.runPlain(store(slow), 0)));
-        assertWarns(s, null, () -> Service.awaitEnd(s.run(true, () -> s.call(s, () -> runMethod(600, slow)))));
+        assertFinds(s, text, () -> Service.awaitEnd(s.run(true, () -> s.call(s, slow))));
+        assertFinds(s, text, () -> s.run(true, () -> plain.runPlain(store(slow), 0)));
+        assertFinds(s, null, () -> Service.awaitEnd(s.run(true, () -> s.call(s, () -> runMethod(600, slow)))));
         assertEquals(6, readBalance(POSTGRESQL, account));
-        s.jta.doubtPolicy().setRefused(List.of(DoubtfulWork.TIMEOUTS), false);
+        s.findPolicy().setRefused(List.of(DoubtfulWork.TIMEOUTS), false);
         try {
             assertRefused(text, () -> s.run(true, () -> s.call(s, slow)));
         } finally {
-            s.jta.doubtPolicy().setRefused(List.of(), false);
+            s.findPolicy().setRefused(List.of(), false);
         }
         assertEquals(6, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void workThatNoRollbackForCannotKeepCausesAWarning() {
-        int account = openAccount(POSTGRESQL);
-        String text = "has noRollbackFor";
-        assertWarns(s, text, () -> assertThrows(RuntimeException.class,
-                () -> s.run(true, () -> s.call(s, () -> {
-                    assertThrows(IOException.class, () -> s.stock.addAndKeep(account));
-                    s.jta.setRollbackOnly();
-                }))));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-        assertWarns(s, null, () -> Service.awaitEnd(s.run(true,
-                () -> s.call(s, () -> assertThrows(IOException.class, () -> s.stock.addAndKeep(account))))));
-        assertEquals(2, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void workThatNoRollbackForCannotKeepInAStepOrAnEffectCausesAWarning() throws Exception {
-        int account = openAccount(POSTGRESQL);
-        Payments payments = s.context.getBean(Payments.class);
-        Guard guard = Guard.unsigned(s.context.getBean(DataSource.class));
-        guard.createTable();
-        for (Way way : List.of(Way.JDBC, Way.JPA)) {
-            int record = store(() -> s.stock.add(account, 1, way));
-            assertWarns(s, "has noRollbackFor", () -> assertThrows(RuntimeException.class,
-                    () -> s.run(true, () -> payments.declineAsStep(record))));
-            assertWarns(s, "has noRollbackFor", () -> assertThrows(ArithmeticException.class, () -> guard.consumeMessage(
-                    "payments", any -> "" + UUID.randomUUID(), (connection, call) -> payments.decline(record))));
-        }
-        assertWarns(s, null, () -> assertThrows(RuntimeException.class,
-                () -> s.run(true, () -> payments.declineAsStep(store(() -> s.stock.load(account))))));
-        assertEquals(0, readBalance(POSTGRESQL, account));
     }
 
     @Test
@@ -187,13 +151,13 @@ class SpringSemanticsTest {
         int account = openAccount(POSTGRESQL);
         Payments payments = s.context.getBean(Payments.class);
         Code add = () -> runMethod(600, () -> s.jdbc().update("update account set balance = 1 where id = ?", account));
-        assertWarns(s, "Payments.lock ", () -> s.run(true, () -> s.call(s, () -> payments.runLocked(null, add))));
-        assertWarns(s, "Payments.locks", () -> s.run(true, () -> s.call(s, () -> payments.runLocked("key", add))));
-        assertWarns(s, "Payments.lock ", () -> s.run(true, () -> payments.runLocked(null, () -> s.call(s, add))));
-        assertWarns(s, "Payments.lock ", () -> payments.runPlain(() -> handleCall(() -> payments.runLocked(null, add))));
-        assertWarns(s, null, () -> payments.runLocked(null, () -> handleCall(() -> payments.runPlain(add))));
-        assertWarns(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> s.call(s, add))));
-        assertWarns(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> payments.runPlain(() -> s.call(s, add)))));
+        assertFinds(s, "Payments.lock ", () -> s.run(true, () -> s.call(s, () -> payments.runLocked(null, add))));
+        assertFinds(s, "Payments.locks", () -> s.run(true, () -> s.call(s, () -> payments.runLocked("key", add))));
+        assertFinds(s, "Payments.lock ", () -> s.run(true, () -> payments.runLocked(null, () -> s.call(s, add))));
+        assertFinds(s, "Payments.lock ", () -> payments.runPlain(() -> handleCall(() -> payments.runLocked(null, add))));
+        assertFinds(s, null, () -> payments.runLocked(null, () -> handleCall(() -> payments.runPlain(add))));
+        assertFinds(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> s.call(s, add))));
+        assertFinds(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> payments.runPlain(() -> s.call(s, add)))));
     }
 
     private static void handleCall(Code effect) throws Exception {
@@ -261,7 +225,7 @@ class SpringSemanticsTest {
     @Test
     void theResultOfAStepShowsTheFlushedChangesOfItsCaller() {
         int account = openAccount(POSTGRESQL);
-        assertWarns(s, null, () -> {
+        assertFinds(s, null, () -> {
             Shop.Account[] accounts = new Shop.Account[2];
             s.run(true, () -> {
                 accounts[0] = s.stock.open(account, true);
@@ -292,7 +256,7 @@ class SpringSemanticsTest {
         for (boolean loads : List.of(false, true)) {
             int account = openAccount(POSTGRESQL);
             int other = openAccount(POSTGRESQL);
-            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> s.run(true, () -> {
+            List<String> warnings = Findings.collect(() -> s.run(true, () -> {
                 s.stock.load(loads ? account : other);
                 s.stock.delegate(store(() -> entities.remove(s.stock.load(account))), 0);
             }));

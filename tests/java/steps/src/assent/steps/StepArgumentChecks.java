@@ -53,8 +53,8 @@ abstract class StepArgumentChecks extends LibraryFixture {
         Properties tariff = new Properties();
         tariff.setProperty("tax", "5");
         Quote quote = new Quote();
-        assertEquals(List.of(0, 2), Stream.of(true, false).map(isPlain -> StepsTest.collectWarnings("assent.spring",
-                "This may be", () -> s.run(true, () -> steps.rate(store(write), isPlain ? tariff : new Properties(tariff),
+        assertEquals(List.of(0, 2), Stream.of(true, false).map(isPlain -> Findings.collect(() -> s.run(true,
+                () -> steps.rate(store(write), isPlain ? tariff : new Properties(tariff),
                         List.of(quote, isPlain ? new Quote() : quote)))).size()).toList());
     }
 
@@ -65,9 +65,8 @@ abstract class StepArgumentChecks extends LibraryFixture {
             price.fee = fee;
             price.hash = 7;
             price.vouchers = Collections.nCopies(fee, "spring");
-            List<String> warnings = StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.charge(store(write), price)));
-            assertEquals(2 * fee, warnings.size(), warnings.toString());
+            List<String> warnings = Findings.collect(() -> s.run(true, () -> steps.charge(store(write), price)));
+            assertEquals(fee, warnings.size(), warnings.toString());
         }
     }
 
@@ -78,8 +77,8 @@ abstract class StepArgumentChecks extends LibraryFixture {
             basket.rebate = rebate;
             HashMap<String, Integer> lots = new LinkedHashMap<>();
             (rebate == 0 ? List.of("a", "b") : List.of("b", "a")).forEach(lot -> lots.put(lot, 1));
-            assertEquals(2 * rebate, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.takeLots(store(write), lots, basket))).size());
+            assertEquals(2 * rebate, Findings.collect(() -> s.run(true, () -> steps.takeLots(store(write), lots, basket)))
+                    .size());
         }
     }
 
@@ -87,7 +86,7 @@ abstract class StepArgumentChecks extends LibraryFixture {
     void aRowWhoseKeysHaveNoCaseIsReported() {
         for (Map<String, String> row : List.of(new HashMap<String, String>(), new LinkedCaseInsensitiveMap<String>())) {
             row.put("fee", "1");
-            assertEquals(row instanceof LinkedCaseInsensitiveMap, StepsTest.collectWarnings("assent.spring", "This may be", () ->
+            assertEquals(row instanceof LinkedCaseInsensitiveMap, Findings.collect(() ->
                     s.run(true, () -> steps.passRow(store(write), Collections.unmodifiableMap(row)))).toString()
                     .contains("ignores the case"));
         }
@@ -103,8 +102,8 @@ abstract class StepArgumentChecks extends LibraryFixture {
             }
         };
         for (Map<String, String> row : List.of(new HashMap<String, String>() { }, withDefault)) {
-            assertEquals(row == withDefault, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.passRow(store(write), row))).toString().contains("own lookups"));
+            assertEquals(row == withDefault, Findings.collect(() -> s.run(true, () -> steps.passRow(store(write), row)))
+                    .toString().contains("own lookups"));
         }
     }
 
@@ -113,16 +112,16 @@ abstract class StepArgumentChecks extends LibraryFixture {
         for (boolean followsAccesses : List.of(false, true)) {
             Map<String, Long> lots = new LinkedHashMap<>(2, 1, followsAccesses);
             lots.putAll(Map.of("a", 1L, "b", 2L));
-            assertEquals(followsAccesses ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.pick(store(write), lots))).size());
+            assertEquals(followsAccesses ? 1 : 0, Findings.collect(() -> s.run(true, () -> steps.pick(store(write), lots)))
+                    .size());
         }
     }
 
     @Test
     void aLostByteOrderIsReported() {
         for (ByteOrder order : List.of(ByteOrder.BIG_ENDIAN, ByteOrder.LITTLE_ENDIAN)) {
-            assertEquals(order == ByteOrder.BIG_ENDIAN ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.swipe(store(write), ByteBuffer.allocate(2).order(order)))).size());
+            assertEquals(order == ByteOrder.BIG_ENDIAN ? 0 : 1, Findings.collect(() -> s.run(true,
+                    () -> steps.swipe(store(write), ByteBuffer.allocate(2).order(order)))).size());
         }
     }
 
@@ -131,19 +130,19 @@ abstract class StepArgumentChecks extends LibraryFixture {
         for (String zone : List.of("Z", "-05:00")) {
             XMLGregorianCalendar time =
                     DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00" + zone);
-            assertEquals(zone.equals("Z") ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.weigh(store(write), time, new double[] {0}))).size());
+            assertEquals(zone.equals("Z") ? 0 : 1, Findings.collect(() -> s.run(true, () -> steps.weigh(store(write), time,
+                    new double[] {0}))).size());
         }
     }
 
     @Test
     void aLostSignOrCapacityIsReported() {
         XMLGregorianCalendar time = DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00Z");
-        assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> s.run(true,
+        assertTrue(Findings.collect(() -> s.run(true,
                 () -> steps.weigh(store(write), time, new double[] {-0.0}))).toString().contains("the sign of -0.0"));
         for (int capacity : List.of(Integer.MAX_VALUE, 6)) {
-            assertEquals(capacity == 6 ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.pack(store(write), new LinkedBlockingQueue<>(capacity)))).size());
+            assertEquals(capacity == 6 ? 1 : 0, Findings.collect(() -> s.run(true, () -> steps.pack(store(write),
+                    new LinkedBlockingQueue<>(capacity)))).size());
         }
     }
 
@@ -176,8 +175,8 @@ abstract class StepArgumentChecks extends LibraryFixture {
     void theLostFieldOfAKeyIsReported() {
         Tool saw = new Tool("saw");
         for (; saw.rate < 2; saw.rate++) {
-            assertEquals(saw.rate, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.rent(account, store(write), Map.of(saw, 1)))).size());
+            assertEquals(saw.rate, Findings.collect(() -> s.run(true, () -> steps.rent(account, store(write), Map.of(saw, 1))))
+                    .size());
         }
     }
 
@@ -199,7 +198,7 @@ abstract class StepArgumentChecks extends LibraryFixture {
     @Test
     void aLostComparatorIsReported() {
         for (Comparator<String> order : Arrays.asList(null, String.CASE_INSENSITIVE_ORDER)) {
-            assertEquals(order == null ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be", () ->
+            assertEquals(order == null ? 0 : 1, Findings.collect(() ->
                     s.run(true, () -> steps.sort(store(write), new TreeSet<>(order)))).size());
         }
     }

@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
@@ -12,7 +12,6 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import assent.spring.steps.StepTester;
 import assent.steps.LibraryTest.Contract;
 import assent.steps.LibraryTest.Offer;
-import assent.steps.LibraryTest.Scripts;
 import assent.steps.LibraryTest.Total;
 import assent.steps.Shop.Code;
 import java.util.List;
@@ -24,8 +23,6 @@ import java.util.function.Consumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.i18n.LocaleContextHolder;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
@@ -44,7 +41,7 @@ abstract class StepEffectChecks extends LibraryFixture {
                 s.jdbc().update("update account set balance = balance - 1 where id = ?", id);
                 s.jdbc().update("insert into attempt values (1)");
             });
-            assertWarns(s, id < 0 ? "matched no row" : null,
+            assertFinds(s, id < 0 ? "matched no row" : null,
                     () -> Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo))));
         }
         assertEquals(2, readBalance(POSTGRESQL, account));
@@ -54,13 +51,13 @@ abstract class StepEffectChecks extends LibraryFixture {
     void aStepWithAWriteOfNoRowIsReported() {
         Service.connect(POSTGRESQL).batchUpdate("create table coupon (n int primary key)", "insert into coupon values (1)");
         Code miss = () -> s.jdbc().update("update account set balance = 0 where id = -1");
-        assertWarns(s, "has run no statement", () -> runStep(() -> { }));
-        assertWarns(s, "changed no row", () -> runStep(() -> List.of(write, miss).forEach(Shop::run)));
-        assertWarns(s, "changed no row", () -> runStep(() -> s.jdbc().queryForList(
+        assertFinds(s, "has run no statement", () -> runStep(() -> { }));
+        assertFinds(s, "changed no row", () -> runStep(() -> List.of(write, miss).forEach(Shop::run)));
+        assertFinds(s, "changed no row", () -> runStep(() -> s.jdbc().queryForList(
                 "with i as (insert into coupon values (1) on conflict do nothing returning 1) select count(*) from i")));
-        assertWarns(s, null, () -> runStep(() -> s.jdbc().queryForList(
+        assertFinds(s, null, () -> runStep(() -> s.jdbc().queryForList(
                 "update account set balance = 5 where id = ? returning 1", account)));
-        assertWarns(s, null, () -> runStep(() -> {
+        assertFinds(s, null, () -> runStep(() -> {
             s.jdbc().update("update coupon set n = n where n = 0");
             s.jdbc().update("insert into coupon select max(n) + 1 from coupon");
         }));
@@ -71,7 +68,7 @@ abstract class StepEffectChecks extends LibraryFixture {
         Code read = () -> s.jdbc().queryForList("select * from account where id = ?", account);
         Code undo = () -> add(-1);
         for (List<Code> work : List.of(List.of(read, undo), List.of(write, undo), List.of(read, read))) {
-            assertWarns(s, work.equals(List.of(read, undo)) ? "has only read" : null, () -> Service.awaitEnd(
+            assertFinds(s, work.equals(List.of(read, undo)) ? "has only read" : null, () -> Service.awaitEnd(
                     s.run(false, () -> steps.runWithResult(store(work.get(0)), store(work.get(1))))));
         }
     }
@@ -85,7 +82,7 @@ abstract class StepEffectChecks extends LibraryFixture {
             steps.run(store(write), 0);
             view.run();
         });
-        assertWarns(s, null, () -> Service.awaitEnd(s.run(false, () -> steps.run(store(view), store(view)))));
+        assertFinds(s, null, () -> Service.awaitEnd(s.run(false, () -> steps.run(store(view), store(view)))));
         assertEquals(List.of(1, 2, 3, 4, 5), runs);
         Code reprice = () -> Service.connect(POSTGRESQL).update("update offer set cents = cents + 1 where id = ?", account);
         assertRefused("the field price", () -> s.run(true, () -> {
@@ -129,33 +126,17 @@ abstract class StepEffectChecks extends LibraryFixture {
     void aReturnedEntityThatLosesAChangeIsReported() {
         JdbcTemplate other = Service.connect(POSTGRESQL);
         other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
-        assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findContract(store(write), account).terms.freeKm++));
-        assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findTerms(store(write), account).freeKm++));
-        assertWarns(s, null, () -> s.run(true, () -> steps.findTerms(store(write), account)));
+        assertFinds(s, "Contract.terms", () -> s.run(true, () -> steps.findContract(store(write), account).terms.freeKm++));
+        assertFinds(s, "Contract.terms", () -> s.run(true, () -> steps.findTerms(store(write), account).freeKm++));
+        assertFinds(s, null, () -> s.run(true, () -> steps.findTerms(store(write), account)));
         for (int use : List.of(0, 1)) {
-            assertWarns(s, use == 0 ? null : "Contract.used", () -> s.run(true, () -> {
+            assertFinds(s, use == 0 ? null : "Contract.used", () -> s.run(true, () -> {
                 Contract contract = steps.findContract(store(write), account);
                 other.update("update contract set used = used + ? where id = ?", use, account);
                 contract.terms.freeKm++;
                 entities.merge(contract);
             }));
         }
-    }
-
-    @ParameterizedTest
-    @ValueSource(strings = {"", "http://127.0.0.1:1"})
-    void aRequestOfAStepThatNothingUndoesIsReported(String services) throws Exception {
-        try (Service alone = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "shop.scripts=true",
-                "assent.propagation.services=" + services, "assent.propagation.required=")) {
-            Code request = () -> alone.call(alone, () -> add(1));
-            Consumer<Code> run = work -> alone.run(true, () -> alone.context.getBean(Scripts.class).run(store(work), 0));
-            assertWarns(alone, "is not compensated", () -> run.accept(request));
-            assertWarns(alone, "is not compensated", () -> assertRefused("declined", () -> run.accept(() -> {
-                request.run();
-                Integer.parseInt("declined");
-            })));
-        }
-        assertEquals(4, readBalance(POSTGRESQL, account));
     }
 
     /** PostgreSQL refuses a lock on it. */
@@ -190,7 +171,7 @@ abstract class StepEffectChecks extends LibraryFixture {
                 assertEquals(reads ? null : "POST", reads ? request.getHeader("Tenant") : request.getMethod());
                 add(-1);
             });
-            assertWarns(s, reads ? "reads the HTTP request" : null,
+            assertFinds(s, reads ? "reads the HTTP request" : null,
                     () -> Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo))));
         }
     }
@@ -262,7 +243,7 @@ abstract class StepEffectChecks extends LibraryFixture {
         Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
         Code tag = () -> s.jdbc().update("insert into offer_tag values (?, 'new')", account);
         for (boolean loads : List.of(false, true)) {
-            assertWarns(s, loads ? "Offer.tags" : null, () -> s.run(true, () -> {
+            assertFinds(s, loads ? "Offer.tags" : null, () -> s.run(true, () -> {
                 List<String> tags = entities.find(Offer.class, account).tags;
                 assertTrue(!loads || !tags.isEmpty());
                 steps.run(store(tag), 0);
@@ -283,7 +264,7 @@ abstract class StepEffectChecks extends LibraryFixture {
             entities.remove(entities.find(Offer.class, -account));
         };
         for (Code change : List.of(query, insertion, otherEntity, deletion)) {
-            assertWarns(s, change == query ? "Offer with a query" : null, () -> s.run(true, () -> {
+            assertFinds(s, change == query ? "Offer with a query" : null, () -> s.run(true, () -> {
                 entities.find(Offer.class, account);
                 steps.run(store(change), 0);
             }));

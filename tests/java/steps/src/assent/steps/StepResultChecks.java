@@ -4,7 +4,6 @@ import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -19,7 +18,6 @@ import java.net.URI;
 import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -28,7 +26,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.IntFunction;
 import java.util.stream.IntStream;
 import org.apache.ibatis.session.ExecutorType;
-import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -67,7 +64,7 @@ record StepResultChecks(Service s) {
             runs.add(amount);
             row.balance += amount;
         };
-        List<String> warnings = collectWarnings("assent.jta", "This may be", () -> Service.awaitEnd(
+        List<String> warnings = Findings.collect(() -> Service.awaitEnd(
                 s.run(false, () -> s.stock.delegate(store(change.apply(10)), store(change.apply(-10))))));
         assertEquals(List.of(true), warnings.stream().map(each -> each.contains("overwrites a")).toList(), warnings.toString());
         assertEquals(List.of(10, -10, -10), runs);
@@ -81,14 +78,11 @@ record StepResultChecks(Service s) {
         LateCommitChecks.Balances mapper = LateCommitChecks.createMapper(s, ExecutorType.SIMPLE);
         for (Code work : List.<Code>of(() -> { }, () -> s.stock.load(account), () -> s.stock.add(0, 1, Way.JDBC),
                 () -> mapper.write(0, 1), () -> s.stock.take(account, 1, Way.JDBC))) {
-            forgetWarnings();
             assertWarning("has changed no row itself", () -> Service.awaitEnd(s.run(false,
                     () -> s.stock.delegate(store(work), undo))));
         }
-        forgetWarnings();
         int credit = store(() -> s.jdbc().queryForList("select credit(?)", account));
-        List<String> warnings = collectWarnings("assent.spring", "This may be",
-                () -> Service.awaitEnd(s.run(false, () -> s.stock.delegate(credit, refund))));
+        List<String> warnings = Findings.collect(() -> Service.awaitEnd(s.run(false, () -> s.stock.delegate(credit, refund))));
         assertTrue(warnings.stream().noneMatch(w -> w.contains("has changed no row itself")), warnings.toString());
         Service.await("all are compensated", () -> readBalance(s.database, account) == 0);
         int request = store(() -> assertRefused("400", () -> s.call(s, () -> { })));
@@ -100,19 +94,19 @@ record StepResultChecks(Service s) {
         Code step = () -> s.context.getBean(Shop.Plain.class).runPlain(work, undo);
         Code setting = () -> s.jdbc().execute("select set_config('app.user', 'a', true)");
         Code lastId = () -> s.jdbc().queryForList("select lastval() where false");
-        LateCommitChecks.assertWarns(s, null, () -> s.run(true, step));
+        LateCommitChecks.assertFinds(s, null, () -> s.run(true, step));
         if (s.database.startsWith("jdbc:postgresql")) { // MariaDB is one table, which a caller must not share with a step
             Code draw = () -> s.jdbc().queryForList("select nextval('none'::text) where false");
             Code tuning = () -> s.jdbc().execute("set local pg_trgm.similarity_threshold = 0.4");
-            LateCommitChecks.assertWarns(s, null, () -> s.run(true,
+            LateCommitChecks.assertFinds(s, null, () -> s.run(true,
                     () -> List.of(tuning, step, draw, lastId).forEach(Shop::run)));
             Map.of("lacks a variable", List.of(setting, step), "last generated id", List.of(step, lastId)).forEach(
-                    (text, parts) -> LateCommitChecks.assertWarns(s, text, () -> s.run(true, () -> parts.forEach(Shop::run))));
+                    (text, parts) -> LateCommitChecks.assertFinds(s, text, () -> s.run(true, () -> parts.forEach(Shop::run))));
         }
         Shop.DECLINED.set(new ArithmeticException());
         try {
             for (boolean commits : List.of(false, true)) {
-                LateCommitChecks.assertWarns(s, commits ? "an aspect around the step" : null,
+                LateCommitChecks.assertFinds(s, commits ? "an aspect around the step" : null,
                         () -> s.run(commits, () -> assertThrows(ArithmeticException.class, step::run)));
             }
         } finally {
@@ -133,8 +127,7 @@ record StepResultChecks(Service s) {
             s.stock.add(account, -1, Way.JDBC);
             s.jdbc().update("insert into audit values (2)");
         });
-        assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> rollBack(credit, debit)));
-        checkInserts(account, credit, audit);
+        assertEquals(List.of(), Findings.collect(() -> rollBack(credit, debit)));
         checkCallersState(credit, debit);
         assertWarning("has not written", () -> rollBack(audit, credit));
         assertWarning("has matched no row", () -> rollBack(credit, store(() -> s.stock.add(0, 1, Way.JDBC))));
@@ -151,15 +144,14 @@ record StepResultChecks(Service s) {
         for (boolean loadsEarly : new boolean[] {false, true}) {
             try (EntityManager view = unit.createEntityManager()) {
                 TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(view));
-                forgetWarnings();
-                assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> Service.awaitEnd(
+                assertEquals(List.of(), Findings.collect(() -> Service.awaitEnd(
                         s.run(true, () -> {
                             s.stock.hold(account, Way.JPA);
                             if (loadsEarly) {
                                 s.stock.load(account);
                             }
                         }))));
-                assertEquals(loadsEarly ? 1 : 0, collectWarnings("assent.spring", "This may be", () -> {
+                assertEquals(loadsEarly ? 1 : 0, Findings.collect(() -> {
                     view.find(Shop.Account.class, account);
                     s.run(true, () -> s.stock.load(account));
                 }).size());
@@ -167,26 +159,6 @@ record StepResultChecks(Service s) {
                 TransactionSynchronizationManager.unbindResource(unit);
             }
         }
-    }
-
-    /** A compensation may insert into a table of its own, but not into that of a declined or an inner step. */
-    private void checkInserts(int account, int credit, int audit) {
-        Code decline = () -> Service.awaitEnd(s.run(false, () -> s.stock.delegateSometimes(credit, audit)));
-        assertEquals(List.of(), collectWarnings("assent.spring", "This may be", decline));
-        s.run(true, () -> s.stock.delegateSometimes(audit, audit));
-        assertWarning("has not written", decline);
-        if (!s.database.startsWith("jdbc:postgresql")) { // this service refuses a write beside an inner step at MariaDB
-            return;
-        }
-        int outer = store(() -> {
-            s.stock.delegate(audit, audit);
-            s.stock.add(account, 1, Way.JDBC);
-        });
-        int undo = store(() -> {
-            s.stock.add(account, -1, Way.JDBC);
-            s.jdbc().update("insert into audit values (3)");
-        });
-        assertWarning("has not written", () -> Service.awaitEnd(s.run(false, () -> s.stock.delegateToInner(outer, undo))));
     }
 
     private void rollBack(int script, int undoScript) throws Exception {
@@ -277,13 +249,8 @@ record StepResultChecks(Service s) {
         assertEquals(-POOL_SIZE, readBalance(s.database, account));
     }
 
-    /** Each warning appears only once. */
-    private void forgetWarnings() {
-        ((Set<?>) new DirectFieldAccessor(s.context.getBean("assentStepRunner")).getPropertyValue("doubts.warned")).clear();
-    }
-
     private static void assertWarning(String text, Code work) {
-        List<String> warnings = collectWarnings("assent.spring", "This may be", work);
+        List<String> warnings = Findings.collect(work);
         assertTrue(warnings.size() == 1 && warnings.get(0).contains(text), text + ": " + warnings);
     }
 }

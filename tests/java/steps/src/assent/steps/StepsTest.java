@@ -47,11 +47,9 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
@@ -67,14 +65,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.function.Executable;
 import org.springframework.core.task.AsyncTaskExecutor;
-import org.springframework.http.RequestEntity;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.web.client.RestTemplate;
 
 /** Whatever an application does with its steps, the rows match the outcome that it sees. */
 class StepsTest {
@@ -83,6 +79,8 @@ class StepsTest {
     static final AtomicReference<String> ROOT = new AtomicReference<>();
     /** One on each database. They have only steps. */
     private static final List<Service> SERVICES = new ArrayList<>();
+    /** The same with the diagnostics, which watch other threads. */
+    private static final List<Service> STRICT_SERVICES = new ArrayList<>();
     /** Its thread is older than any transaction, so nothing links its tasks to one. */
     private static final ExecutorService POOL = Executors.newSingleThreadExecutor();
     /** Its steps run on PostgreSQL, and its bank-b joins as an XA branch. */
@@ -97,7 +95,7 @@ class StepsTest {
                     + "&allowPublicKeyRetrieval=true");
         }
         POOL.submit(() -> { }).get();
-        ports = new int[databases.size() + 2];
+        ports = new int[2 * databases.size() + 2];
         for (int i = 0; i < ports.length; i++) {
             ports[i] = Service.findFreePort();
         }
@@ -109,7 +107,8 @@ class StepsTest {
                             + "'update account set balance = balance + 1 where id = a returning 1'"
                     : "create function credit(a int) returns int deterministic begin "
                             + "update account set balance = balance + 1 where id = a; return 1; end");
-            SERVICES.add(new Service(database, rotatePorts(i)));
+            SERVICES.add(new Service(database, rotatePorts(i), Service.NO_DIAGNOSTICS));
+            STRICT_SERVICES.add(new Service(database, rotatePorts(databases.size() + 2 + i), "assent.strict=all"));
         }
         CLIENT.post("/resource/bank-b/test", Map.of());
         mixed = new Service(POSTGRESQL, rotatePorts(databases.size()), "assent.datasources.bank-b.url=" + MARIADB,
@@ -119,6 +118,7 @@ class StepsTest {
     @AfterAll
     static void stop() {
         SERVICES.forEach(Service::close);
+        STRICT_SERVICES.forEach(Service::close);
         mixed.close();
         POOL.shutdown();
     }
@@ -147,10 +147,12 @@ class StepsTest {
         List<DynamicTest> rows = new ArrayList<>();
         for (Service service : SERVICES) {
             for (Situation situation : SITUATIONS) {
+                Service used = situation.refusal() != null && situation.name().matches(".*(task|new thread).*")
+                        ? STRICT_SERVICES.get(SERVICES.indexOf(service)) : service;
                 for (boolean joined : List.of(false, true)) {
                     for (boolean commits : situation.refusal() == null ? List.of(true, false) : List.of(true)) {
                         rows.add(dynamicTest(service.database.split(":")[1] + (joined ? ", joined: " : ": ") + situation.name()
-                                + (commits ? "" : ", rollback"), () -> check(service, situation, joined, commits)));
+                                + (commits ? "" : ", rollback"), () -> check(used, situation, joined, commits)));
                     }
                 }
             }
@@ -180,10 +182,8 @@ class StepsTest {
             assertEquals(List.of("true"), received);
             int reserve = store(() -> outbox.send(url, "one key", "reserved"));
             int release = store(() -> outbox.send(url, "one key", "released"));
-            assertTrue(collectWarnings("assent.client", "{0}", () -> {
-                service.run(false, () -> service.stock.runScripted(openAccount(POSTGRESQL), reserve, release));
-                Service.await("the compensation's message arrives", () -> received.size() == 2);
-            }).toString().contains("gets only the second"));
+            service.run(false, () -> service.stock.runScripted(openAccount(POSTGRESQL), reserve, release));
+            Service.await("the compensation's message arrives", () -> received.size() == 2);
             assertEquals(List.of("true", "\"released\""), received);
         } finally {
             receiver.stop(0);
@@ -264,7 +264,8 @@ class StepsTest {
         Logger log = Logger.getLogger(logger);
         Level level = log.getLevel();
         log.setLevel(Level.WARNING);
-        log.setFilter(entry -> !(entry.getMessage().startsWith(start) && warnings.add("" + entry.getParameters()[0])));
+        log.setFilter(entry -> !(entry.getMessage().startsWith(start)
+                && warnings.add(entry.getParameters().length == 0 ? "" : "" + entry.getParameters()[0])));
         try {
             Shop.run(work);
         } finally {
@@ -274,70 +275,19 @@ class StepsTest {
         return warnings;
     }
 
-    @Test
-    void aFilterThatWritesBeforeTheRequestJoinsCausesAWarning() {
-        int account = openAccount(POSTGRESQL);
-        String url = mixed.url + "/run/" + store(() -> mixed.stock.take(account, 2, Way.JDBC)) + "?before=";
-        for (int writes = 0; writes < 2; writes++) {
-            int script = store(writes == 0 ? () -> mixed.stock.load(account) : () -> addDirectly(mixed, account, 1));
-            Code request = () -> mixed.context.getBean(RestTemplate.class).postForEntity(url + script, null, String.class);
-            List<String> warnings = collectWarnings("assent.jta", "A request of another service changes",
-                    () -> awaitEnd(mixed.run(false, request)));
-            assertEquals(writes, warnings.size(), warnings.toString());
-            assertEquals(writes, readBalance(POSTGRESQL, account));
-        }
-    }
-
-    @Test
-    void aListenerThatWritesAfterAJoinedRequestCausesAWarning() {
-        int account = openAccount(POSTGRESQL);
-        CountDownLatch written = new CountDownLatch(1);
-        var request = RequestEntity.post(mixed.url + "/run/" + store(() -> { })).header("At-End", "" + store(() -> {
-            addDirectly(mixed, account, 1);
-            written.countDown();
-        })).build();
-        assertEquals(1, collectWarnings("assent.jta", "A request of another service changes", () -> {
-            mixed.run(false, () -> mixed.context.getBean(RestTemplate.class).exchange(request, String.class));
-            assertTrue(written.await(90, TimeUnit.SECONDS));
-        }).size());
-    }
-
-    @Test
-    void eachLocationAtWhichAnUnknownPoolWritesCausesOneWarning() {
-        int account = openAccount(POSTGRESQL);
-        List<String> warnings = collectWarnings("assent.jta", "This may be", () -> mixed.run(true, () -> {
-            for (int i = 0; i < 2; i++) {
-                POOL.submit(() -> Shop.run(() -> addDirectly(mixed, account, 1))).get();
-                POOL.submit(() -> mixed.jdbc().queryForList("select credit(?)", account)).get();
-                POOL.submit(() -> mixed.stock.add(account, 3, Way.JPA)).get();
-                POOL.submit(() -> mixed.stock.load(account)).get();
-            }
-        }));
-        assertEquals(10, readBalance(POSTGRESQL, account));
-        assertEquals(3, warnings.size(), warnings.toString());
-        assertTrue(warnings.get(0).matches(".* at \\S*StepsTest.addDirectly.* for \\S*StepsTest.java:.*"), warnings.get(0));
-        assertTrue(warnings.get(2).contains("in the transaction of assent.steps.Shop$Stock.add"), warnings.get(2));
-    }
-
     @TestFactory
-    Stream<DynamicTest> aCaughtErrorCausesOneWarningUnlessTheServerRefusesTheCommit() {
+    Stream<DynamicTest> aCaughtErrorCommitsUnlessTheServerRefusesIt() {
         return SERVICES.stream().map(s -> dynamicTest(s.database.split(":")[1], () -> {
             int account = openAccount(s.database);
             Code fail = () -> assertRefused("missing", () -> s.jdbc().update("delete from missing"));
             Code work = () -> s.run(true, () -> s.stock.pay(account, store(fail)));
-            assertEquals(List.of(), collectWarnings("assent.spring", "Set assent.steps",
-                    () -> s.run(true, () -> s.stock.pay(account, store(() -> runInSavepoint(s, fail))))));
+            s.run(true, () -> s.stock.pay(account, store(() -> runInSavepoint(s, fail))));
             if (s.database.equals(POSTGRESQL)) {
                 assertRefused("aborted", work::run);
                 assertRefused("^(?!.*set token).*aborted", () -> s.run(true, () -> s.stock.runScripted(account, store(fail), 0)));
-                return;
+            } else {
+                work.run();
             }
-            List<String> warnings = collectWarnings("assent.spring", "Set assent.steps", () -> {
-                work.run();
-                work.run();
-            });
-            assertEquals(1, warnings.size());
-            assertTrue(warnings.get(0).matches("the step Stock.pay .* SQL error with the state 42S02.*"), warnings.get(0));
         }));
     }
 
@@ -357,7 +307,9 @@ class StepsTest {
             try (Service s = new Service(database,
                     IntStream.concat(IntStream.of(Service.findFreePort()), IntStream.of(ports)).toArray(),
                     "assent.datasource-resource=" + resource, "assent.steps.reviewed=take",
+                    "assent.propagation.unseen-writes=refuse",
                     "spring.jpa.open-in-view=" + resource.equals("bank-b"), "spring.datasource.hikari.maximum-pool-size=4")) {
+                new AssentPropagation(s.jta, List.of(Service.KEY)).setUnseenWritePolicy(AssentPropagation.UnseenWritePolicy.WARN);
                 checkDoubts(s, resource.equals("bank-a"));
                 assertAll(new UnseenWriteChecks(s, SERVICES.get(resource.equals("bank-a") ? 0 : 1))::run,
                         new LateCommitChecks(s)::run, new StepResultChecks(s)::run);
@@ -424,8 +376,8 @@ class StepsTest {
                 "spring.jpa.properties.hibernate.cache.region.factory_class=" + UnseenWriteChecks.Cache.class.getName())) {
             int account = openAccount(POSTGRESQL);
             s.run(true, () -> s.stock.add(account, 1, Way.JPA));
-            LateCommitChecks.assertWarns(s, null, () -> s.run(true, () -> s.call(s, () -> s.stock.load(account))));
-            LateCommitChecks.assertWarns(s, null, () -> assertRefused("second-level cache",
+            LateCommitChecks.assertFinds(s, null, () -> s.run(true, () -> s.call(s, () -> s.stock.load(account))));
+            LateCommitChecks.assertFinds(s, null, () -> assertRefused("second-level cache",
                     () -> s.run(true, () -> s.call(s, () -> s.stock.add(account, 1, Way.JPA)))));
             assertEquals(1, readBalance(POSTGRESQL, account));
         }
@@ -439,7 +391,7 @@ class StepsTest {
             int account = openAccount(POSTGRESQL, MARIADB);
             JdbcTemplate second = new JdbcTemplate(s.context.getBean("bank-b", DataSource.class));
             for (String lock : List.of("", " for update")) {
-                LateCommitChecks.assertWarns(s, lock.isEmpty() ? null : "may rely on its locks at bank-a",
+                LateCommitChecks.assertFinds(s, lock.isEmpty() ? null : "may rely on its locks at bank-a",
                         () -> s.run(true, () -> s.call(s, () -> s.run(true, () -> {
                             s.jdbc().queryForList("select * from account where id = ?" + lock, account);
                             second.update("update account set balance = balance + 1 where id = ?", account);
@@ -463,14 +415,15 @@ class StepsTest {
 
     @TestFactory
     Stream<DynamicTest> aTaskThatOutlivesItsStepWritesOnlyAfterACommit() {
+        Service s = STRICT_SERVICES.get(0);
         return Stream.of(true, false).map(succeeds -> dynamicTest("succeeds " + succeeds, () -> {
             int account = openAccount(POSTGRESQL);
             CompletableFuture<Void> ended = new CompletableFuture<>();
             List<Future<?>> tasks = new ArrayList<>();
-            Executable transaction = () -> mixed.run(true, () -> mixed.stock.pay(account, store(() -> {
-                tasks.add(mixed.context.getBean("applicationTaskExecutor", AsyncTaskExecutor.class).submit(() -> {
+            Executable transaction = () -> s.run(true, () -> s.stock.pay(account, store(() -> {
+                tasks.add(s.context.getBean("applicationTaskExecutor", AsyncTaskExecutor.class).submit(() -> {
                     ended.join();
-                    mixed.stock.add(account, 5, Way.JDBC);
+                    s.stock.add(account, 5, Way.JDBC);
                 }));
                 Shop.run(succeeds ? () -> { } : StepsTest::divideByZero);
             })));
@@ -498,29 +451,6 @@ class StepsTest {
         } finally {
             Service.connect(MARIADB).execute("drop table seat");
         }
-    }
-
-    @Test
-    void onlyWhatATaskHasDoneFlagsTheRollback() {
-        int account = openAccount(POSTGRESQL);
-        Service service = SERVICES.get(0);
-        Code step = () -> service.stock.take(account, 1, Way.JDBC);
-        String refused = service.run(false, () -> {
-            step.run();
-            assertRefused("400", () -> runTask(service, () -> service.call(service, step)));
-            assertRefused("missing", () -> runTask(service, () -> service.jdbc().update("delete from missing")));
-        });
-        assertEquals("", CLIENT.status(refused).outcome());
-        String xid = service.run(false,
-                () -> service.call(service, () -> runTask(service, () -> service.stock.add(account, 5, Way.JDBC))));
-        assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
-        Service other = SERVICES.get(1); // the cluster gets one report a minute from each
-        xid = other.run(false, () -> {
-            other.call(other, () -> { });
-            RestTemplate http = other.context.getBean(RestTemplate.class);
-            assertRefused("404", () -> runTask(other, () -> http.postForEntity(other.url + "2", null, String.class)));
-        });
-        assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
     }
 
     @Test
@@ -680,7 +610,7 @@ class StepsTest {
             tester.commit(work);
             Code choose = () -> offline.jdbc().execute("use bank");
             Runnable twice = () -> List.of(1, 2).forEach(each -> tester.commit(() -> offline.stock.pay(account, store(choose))));
-            assertEquals(1, collectWarnings("assent.spring", "This may be", twice::run).size());
+            assertEquals(1, Findings.collect(twice::run).size());
             assertEquals(List.of("free", "give 2", "keep"), listEvents(account));
             assertEquals(-9, readBalance(MARIADB, account));
             assertRefused("has returned false",

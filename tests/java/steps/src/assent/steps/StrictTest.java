@@ -1,6 +1,6 @@
 package assent.steps;
 
-import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.LateCommitChecks.assertFinds;
 import static assent.steps.Service.CLIENT;
 import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
@@ -59,7 +59,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** Each kind of doubtful work warns with {@code assent.strict=true}, leaves no row with {@code all}, and can be declared. */
+/** Each kind of doubtful work commits with {@code assent.strict=true}, leaves no row with {@code all}, and can be declared. */
 class StrictTest {
     private static final Map<String, String> SQL = Map.of("read", "select * from account where id = %d",
             "lock", "select * from account where id = %d for update",
@@ -296,10 +296,10 @@ class StrictTest {
             assertEquals(0, sumBalances(account));
         }
         refusing.jta.setIntendedWork(situation.kind == null ? Set.of()
-                : EnumSet.of(situation.kind, DoubtfulWork.CACHES, DoubtfulWork.FAILED_REQUESTS));
-        assertWarns(refusing, null, strictWork);
+                : EnumSet.of(situation.kind, DoubtfulWork.CACHES, DoubtfulWork.FAILED_REQUESTS, DoubtfulWork.LISTENER_WRITES));
+        assertFinds(refusing, null, strictWork);
         warning.jta.setIntendedWork(others);
-        assertWarns(warning, situation.text == null ? null : situation.text.replace(".?", "["),
+        assertFinds(warning, situation.text == null ? null : situation.text.replace(".?", "["),
                 () -> warning.run(true, () -> situation.action.run(warning, account)));
         assertEquals(4 * situation.sum, sumBalances(account));
     }
@@ -310,17 +310,17 @@ class StrictTest {
             int account = openAccount(POSTGRESQL, MARIADB);
             Code work = () -> situation.action.run(refusing, account);
             refusing.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES));
-            assertWarns(refusing, situation.text, work);
+            assertFinds(refusing, situation.text, work);
             if (situation.kind != null) {
-                refusing.jta.doubtPolicy().setRefused(Set.of(situation.kind), true);
+                refusing.findPolicy().setRefused(Set.of(situation.kind), true);
                 try {
                     assertRefused(situation.text, work::run);
                 } finally {
-                    refusing.jta.doubtPolicy().setRefused(Set.of(), true);
+                    refusing.findPolicy().setRefused(Set.of(), true);
                 }
                 refusing.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES, situation.kind));
             }
-            assertWarns(refusing, null, work);
+            assertFinds(refusing, null, work);
             assertEquals(4 * situation.sum, sumBalances(account));
         }));
     }
@@ -364,7 +364,7 @@ class StrictTest {
         int account = openAccount(POSTGRESQL);
         int credit = Shop.store(() -> warning.stock.add(account, 1, Way.JDBC));
         int read = Shop.store(() -> warning.stock.load(account));
-        List<String> found = StepsTest.collectWarnings("assent.spring", "This may be", () ->
+        List<String> found = Findings.collect(() ->
                 Service.awaitEnd(warning.run(false, () -> warning.stock.delegate(credit, read))));
         assertTrue(found.toString().contains("compensation has changed no row"), found::toString);
     }
@@ -381,32 +381,32 @@ class StrictTest {
         refusing.jta.setIntendedWork(Set.of());
         assertRefused("an AT branch", () -> runAt(refusing, id -> execute(refusing, account, "b write")));
         assertEquals(0, sumBalances(account));
-        assertWarns(warning, "an AT branch", () -> runAt(warning, id -> execute(warning, account, "b write")));
+        assertFinds(warning, "an AT branch", () -> runAt(warning, id -> execute(warning, account, "b write")));
         for (int propagation : List.of(PROPAGATION_REQUIRES_NEW, PROPAGATION_NOT_SUPPORTED)) {
-            assertWarns(warning, "an AT branch", () -> runAt(warning, id -> new UnseenWriteChecks(warning, warning)
+            assertFinds(warning, "an AT branch", () -> runAt(warning, id -> new UnseenWriteChecks(warning, warning)
                     .runApart(propagation, () -> warning.jdbc().update("update account set balance = 0 where id = ?", account))));
         }
-        assertWarns(warning, null, () -> runAt(warning, id -> execute(warning, account, "b read")));
+        assertFinds(warning, null, () -> runAt(warning, id -> execute(warning, account, "b read")));
         JdbcTemplate second = new JdbcTemplate(warning.context.getBean("bank-b", DataSource.class));
         Consumer<String> branch = id -> {
             second.update("call assent_at_begin(?, null, null)", id);
             second.update("update enrolled set n = n + 1");
             second.update("call assent_at_check('update enrolled set n = n + 1; commit')");
         };
-        assertWarns(warning, null, () -> runAt(warning, branch));
-        assertWarns(warning, null, () -> runAt(warning, false, branch));
-        assertWarns(warning, "an AT branch", () -> runAt(warning, id -> execute(warning, account, "b write"))); // same session
+        assertFinds(warning, null, () -> runAt(warning, branch));
+        assertFinds(warning, null, () -> runAt(warning, false, branch));
+        assertFinds(warning, "an AT branch", () -> runAt(warning, id -> execute(warning, account, "b write"))); // same session
         warning.jta.setIntendedWork(Set.of(DoubtfulWork.FAILED_REQUESTS, DoubtfulWork.CACHES));
-        assertWarns(warning, null, () -> runAt(warning, id -> warning.call(warning, () -> warning.stock.load(account))));
-        assertWarns(warning, "an AT branch has a request", () -> runAt(warning, id ->
+        assertFinds(warning, null, () -> runAt(warning, id -> warning.call(warning, () -> warning.stock.load(account))));
+        assertFinds(warning, "an AT branch has a request", () -> runAt(warning, id ->
                 warning.call(warning, () -> warning.stock.add(account, 1, Way.JDBC))));
-        assertWarns(warning, "runs NOTIFY", () -> runAt(warning, id -> warning.jdbc().execute("notify paid")));
-        assertWarns(warning, "runs NOTIFY", () -> warning.run(true, () ->
+        assertFinds(warning, "runs NOTIFY", () -> runAt(warning, id -> warning.jdbc().execute("notify paid")));
+        assertFinds(warning, "runs NOTIFY", () -> warning.run(true, () ->
                 warning.call(warning, () -> warning.jdbc().execute("notify paid"))));
         Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
         for (int propagation : List.of(PROPAGATION_REQUIRES_NEW, PROPAGATION_NOT_SUPPORTED)) {
             for (String function : List.of("add_one", "count")) {
-                assertWarns(warning, function.equals("count") ? null : "or function in another", () -> runAt(warning, id ->
+                assertFinds(warning, function.equals("count") ? null : "or function in another", () -> runAt(warning, id ->
                         new UnseenWriteChecks(warning, warning).runApart(propagation,
                                 () -> warning.jdbc().queryForList("select " + function + "(?)", account))));
             }
@@ -415,9 +415,9 @@ class StrictTest {
             warning.jdbc().queryForList("select assent_at.begin(?)", id.replaceFirst("b$", "a"));
             warning.stock.add(account, 1, Way.JDBC); // no enrolled table
         }));
-        assertWarns(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
+        assertFinds(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
                 execute(warning, account, "a write"))));
-        assertWarns(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
+        assertFinds(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
                 new UnseenWriteChecks(warning, warning).runApart(PROPAGATION_REQUIRES_NEW,
                         () -> execute(warning, account, "b write")))));
     }

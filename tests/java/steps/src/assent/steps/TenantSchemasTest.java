@@ -21,10 +21,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
-import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.function.Consumer;
-import java.util.logging.Level;
-import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.hibernate.Session;
 import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
@@ -40,8 +36,6 @@ import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
-import org.springframework.transaction.PlatformTransactionManager;
-import org.springframework.transaction.support.TransactionTemplate;
 
 /** Steps behind a data source that chooses a tenant's schema. */
 class TenantSchemasTest {
@@ -138,54 +132,6 @@ class TenantSchemasTest {
         return unit.getObject();
     }
 
-    @ParameterizedTest
-    @ValueSource(booleans = {true, false})
-    void aTenantsTableIsReportedIfATransactionWithoutHibernateMissesIt(boolean isPostgresql) throws Exception {
-        String url = isPostgresql ? POSTGRESQL : MARIADB;
-        String home = isPostgresql ? "public" : "bank";
-        String choice = isPostgresql ? "set search_path = " : "use ";
-        String tenant = createSchema(url);
-        for (String table : List.of("rope", "tent", "stove", "registry", tenant + ".rope", tenant + ".tent", tenant + ".stove")) {
-            Service.connect(url).execute("create table " + table + " as select 10 as n");
-        }
-        List<String> warnings = new CopyOnWriteArrayList<>();
-        Logger log = Logger.getLogger("assent.jta");
-        try (ConfigurableApplicationContext context = DeclarationTest.start(c -> { }, "spring.datasource.url=" + url);
-                EntityManagerFactory unit = createUnit(context.getBean(DataSource.class), choice)) {
-            log.setLevel(Level.WARNING);
-            log.setFilter(entry -> !warnings.add("" + entry.getParameters()[0]));
-            JdbcTemplate jdbc = new JdbcTemplate(context.getBean(DataSource.class));
-            TransactionTemplate template = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
-            Consumer<String> run = script -> template.executeWithoutResult(
-                    status -> List.of(script.split(";")).forEach(jdbc::execute));
-            run.accept("update rope set n = 1");
-            TENANT.set(home);
-            run.accept("update rope set n = 2");
-            TENANT.set(tenant);
-            run.accept("update tent set n = 3");
-            Service.await("the warning", () -> !warnings.isEmpty());
-            run.accept("update registry set n = 4; select n as rope from registry; update " + home + ".rope set n = 5");
-            run.accept(choice + tenant + "; update rope set n = 6");
-            jdbc.execute("update rope set n = 7"); // JpaTransactionManager has no effect without a transaction either
-            if (isPostgresql) {
-                jdbc.execute("create function enter(text) returns text return set_config('search_path', $1, true)");
-                run.accept("select enter('" + tenant + "'); update rope set n = 8");
-            }
-            template.executeWithoutResult(status -> {
-                SharedEntityManagerCreator.createSharedEntityManager(unit).createNativeQuery("select 1").getResultList();
-                jdbc.execute("update rope set n = 9");
-            });
-            run.accept("select * from registry join stove on 1 = 1; update tent set n = 3");
-            assertEquals(List.of("tent", "stove"), warnings.stream()
-                    .map(warning -> warning.replaceFirst(".* the table (\\w+) in the login's.*", "$1")).toList());
-        } finally {
-            log.setFilter(null);
-            log.setLevel(null);
-            TENANT.remove();
-            Service.connect(url).execute("drop schema " + tenant + (isPostgresql ? " cascade" : ""));
-        }
-    }
-
     /** As with a provider for tenants, whose type differs between the versions, Hibernate calls the code that chooses it. */
     @Test
     void aStatementBeforeHibernatesChoiceOfASchemaIsReported() throws Exception {
@@ -194,8 +140,8 @@ class TenantSchemasTest {
                     SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
             Shop.Code choose = () -> entities.unwrap(Session.class).doWork(connection -> connection.setSchema("tenant"));
             Shop.Code query = () -> s.jdbc().execute("select 1");
-            LateCommitChecks.assertWarns(s, null, () -> s.run(true, choose));
-            LateCommitChecks.assertWarns(s, "before Hibernate",
+            LateCommitChecks.assertFinds(s, null, () -> s.run(true, choose));
+            LateCommitChecks.assertFinds(s, "before Hibernate",
                     () -> s.run(true, () -> List.of(query, choose).forEach(Shop::run)));
             List<Connection> kept = new ArrayList<>();
             s.run(true, () -> kept.add(s.jdbc().getDataSource().getConnection()));
@@ -240,7 +186,7 @@ class TenantSchemasTest {
             String error = assertThrows(AssertionError.class, () -> tester.rollBack(() -> seats.hold("second"))).getMessage();
             assertTrue(error.contains("ran in the schema " + tenants.get(1)), error);
             assertEquals(List.of("first"), UNDONE);
-            assertTrue(StepsTest.collectWarnings("assent.jta", "This may be", () -> seats.hold("alone")).toString()
+            assertTrue(Findings.collect(() -> seats.hold("alone")).toString()
                     .contains("nothing calls its confirm"));
         } finally {
             TENANT.remove();

@@ -4,7 +4,6 @@ import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -132,35 +131,6 @@ record UnseenWriteChecks(Service s, Service reader) {
         s.jdbc().update("update account set balance = balance - 1 where id = ?", account);
     }
 
-    /** The failure of a request or a caller may follow from the row that it has missed. */
-    void checkFailures() {
-        int account = -openAccount(s.database);
-        Code insert = () -> s.jdbc().update("insert into account values (?, 0)", account);
-        Code read = () -> s.jdbc().queryForMap("select * from account where id = ?", account);
-        assertEquals(0, countHints(() -> send(insert, inMethod(() -> List.of().get(0)))));
-        assertEquals(1, countHints(() -> send(insert, inMethod(read))));
-        assertEquals(1, countHints(() -> {
-            send(insert);
-            read.run();
-        }));
-        if (s.database.startsWith("jdbc:postgresql")) { // InnoDB waits for the new row
-            Service.connect(s.database).batchUpdate("create table cart (id int primary key)",
-                    "create table cart_line (cart int references cart)");
-            assertEquals(1, countHints(() -> send(() -> s.jdbc().update("insert into cart values (1)"),
-                    inMethod(() -> s.jdbc().update("insert into cart_line values (1)")))));
-        }
-    }
-
-    /** The handler of exceptions reports success, so only a transactional method can fail a request. */
-    private Code inMethod(Code work) {
-        return () -> s.run(true, work);
-    }
-
-    private long countHints(Code work) {
-        return collectWarnings("assent.jta", "This may be", () -> assertRefused("", () -> s.run(true, work))).stream()
-                .filter(warning -> warning.contains(CAUSE)).count();
-    }
-
     private void checkRefusals(Code write, Code read, int account, int other) {
         Code insert = () -> s.jdbc().update("insert into account values (?, 0)", -account);
         Code step = () -> reader.stock.pay(other, store(() -> reader.jdbc().queryForList("select sum(balance) from account")));
@@ -226,7 +196,7 @@ record UnseenWriteChecks(Service s, Service reader) {
     }
 
     private static List<String> listWarnings(Code... works) {
-        List<String> warnings = collectWarnings("assent.jta", "Set assent.propagation", () -> List.of(works).forEach(Shop::run));
+        List<String> warnings = Findings.collect("unseen-writes", () -> List.of(works).forEach(Shop::run));
         warnings.forEach(warning -> assertTrue(warning.contains(CAUSE), warning));
         return warnings;
     }

@@ -2,7 +2,6 @@ package assent.steps;
 
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
-import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -10,23 +9,16 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.jta.AssentPropagation;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
-import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.IntBinaryOperator;
-import java.util.logging.Level;
-import java.util.logging.Logger;
 import java.util.stream.Stream;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
-import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.dao.DataAccessException;
 import org.springframework.dao.DuplicateKeyException;
 import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.util.ReflectionUtils;
 
 /** The tables that requests and steps write, in a database of MariaDB or MySQL that has nothing but tables at first. */
 class WrittenTablesTest {
@@ -58,11 +50,11 @@ class WrittenTablesTest {
                 Service.CLIENT.get("/resource/bank-a").path("passwordFile").asText()));
         Service.CLIENT.post("/resource/plain-" + kind + "/test", Map.of());
         try (Service started = start(database, kind)) {
-            assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation, this::checkDeletedRow,
-                    this::checkTruncate, this::checkRemoteStep, this::checkDuplicates, this::checkNewProcess,
+            assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation,
+                    this::checkTruncate, this::checkDuplicates,
                     this::checkRowCounts, this::checkOverwrite, this::checkObjects);
         }
-        try (Service started = start(database, kind)) { // the first may have used up the warning of a new object
+        try (Service started = start(database, kind)) {
             checkNewTrigger();
         }
         try (Service started = start(database.replace("user=assent", "user=clerk"), kind)) {
@@ -142,21 +134,10 @@ class WrittenTablesTest {
     /** No statement names it, so the warning may follow the transaction. */
     private void checkNewTrigger() throws Exception {
         new AssentPropagation(s.jta, List.of(Service.KEY)).setUnseenWritePolicy(UnseenWritePolicy.WARN);
-        List<String> warnings = new CopyOnWriteArrayList<>();
-        Logger log = Logger.getLogger("assent.jta");
-        Level level = log.getLevel();
-        log.setLevel(Level.WARNING);
-        log.setFilter(entry -> !warnings.add(Arrays.toString(entry.getParameters())));
-        try {
-            send(DEBIT, READ);
-            assertEquals(List.of(), warnings.stream().filter(each -> each.contains("the database plain-")).toList());
-            admin.execute("create trigger refill after update on purse for each row update shelf set n = 2");
-            send(DEBIT, READ);
-            Service.await("the warning", () -> warnings.toString().contains("the database plain-"));
-        } finally {
-            log.setFilter(null);
-            log.setLevel(level);
-        }
+        assertEquals(List.of(), Findings.collect("the database plain-", () -> send(DEBIT, READ)));
+        admin.execute("create trigger refill after update on purse for each row update shelf set n = 2");
+        Service.await("the catalog is read again",
+                () -> !Findings.collect("the database plain-", () -> send(DEBIT, READ)).isEmpty());
     }
 
     private void checkCompensation() {
@@ -166,11 +147,11 @@ class WrittenTablesTest {
         assertEquals(List.of(), rollBack(audited, () -> run(take)));
         assertEquals(List.of(), rollBack(both, both));
         assertEquals(List.of(), rollBack(both, () -> run("update shelf s, purse p set s.n = s.n + 1, p.n = p.n + 1")));
-        assertTrue(rollBack(both, () -> run(take)).toString().contains("does not write the table purse"));
-        assertEquals(List.of(), rollBack(both, () -> run(take)));
+        assertTrue(rollBack(both, () -> run(take)).toString().contains("does not write a table other than shelf"));
         assertEquals(List.of(), rollBack(s.stock::delegateByResult, () -> run(take), both));
         assertEquals(List.of(), rollBack(s.stock::delegateByResult, both, both));
-        assertTrue(rollBack(s.stock::delegateByResult, both, () -> run(take)).toString().contains("not write the table purse"));
+        assertTrue(rollBack(s.stock::delegateByResult, both, () -> run(take)).toString()
+                .contains("not write a table other than shelf"));
     }
 
     /** Each case has the step, its compensation and the warning. Those come once, so they are last. */
@@ -213,31 +194,6 @@ class WrittenTablesTest {
         }
     }
 
-    /** The callback finds nothing in memory. */
-    private void checkNewProcess() {
-        Object check = new DirectFieldAccessor(s.context.getBean(StepTester.class)).getPropertyValue("runner.compensations");
-        int step = store(() -> run(DEBIT, "update shelf set n = n - 1"));
-        assertTrue(collectWarnings("assent.spring", "This may be", () -> Service.awaitEnd(s.run(false, () -> {
-            s.stock.delegateSometimes(step, store(() -> run(DEBIT)));
-            ReflectionUtils.doWithFields(check.getClass(), field -> ((Map<?, ?>) field.get(check)).clear(),
-                    field -> field.getType() == Map.class && field.trySetAccessible());
-        }))).toString().contains("does not write a table other than purse"));
-    }
-
-    /** Each case has the caller's statements before and after the request. Only the last misses the step's write. */
-    private void checkRemoteStep() {
-        String funds = "select n from purse";
-        Code step = () -> s.stock.delegate(store(() -> run(DEBIT)), 0);
-        for (List<String> queries : List.of(List.of("update shelf set n = 5", funds), List.of(funds, READ),
-                List.of(READ, funds))) {
-            assertEquals(queries.equals(List.of(READ, funds)), collectWarnings("assent.jta", "", () -> s.run(true, () -> {
-                s.jdbc().execute(queries.get(0));
-                s.call(s, () -> s.call(s, step));
-                s.jdbc().execute(queries.get(1));
-            })).toString().contains("older snapshot"), queries.toString());
-        }
-    }
-
     /** A step may go on with the row that exists, but neither end with the duplicate nor skip one of several rows. */
     private void checkDuplicates() {
         Code duplicate = () -> assertThrows(DuplicateKeyException.class, () -> run("insert into shelf values (1, 0)"));
@@ -250,7 +206,7 @@ class WrittenTablesTest {
 
     private boolean reportsError(IntBinaryOperator step, Code... parts) {
         int script = store(() -> List.of(parts).forEach(Shop::run));
-        return collectWarnings("assent.spring", "", () -> s.run(true, () -> step.applyAsInt(script, 0)))
+        return Findings.collect(() -> s.run(true, () -> step.applyAsInt(script, 0)))
                 .toString().contains("caught an SQL error");
     }
 
@@ -259,17 +215,7 @@ class WrittenTablesTest {
     }
 
     private List<String> rollBack(IntBinaryOperator method, Code step, Code undo) {
-        return collectWarnings("assent.spring", "This may be",
-                () -> Service.awaitEnd(s.run(false, () -> method.applyAsInt(store(step), store(undo)))));
-    }
-
-    private void checkDeletedRow() {
-        int debit = store(() -> run(DEBIT));
-        List<String> warnings = collectWarnings("assent.spring", "This may be", () -> Service.awaitEnd(s.run(false, () -> {
-            s.stock.delegate(debit, debit);
-            admin.update("delete from assent_branch");
-        })));
-        assertEquals(List.of(true), warnings.stream().map(each -> each.contains("its guard row is gone")).toList());
+        return Findings.collect(() -> Service.awaitEnd(s.run(false, () -> method.applyAsInt(store(step), store(undo)))));
     }
 
     private void checkTruncate() {

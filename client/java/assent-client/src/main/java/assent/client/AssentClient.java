@@ -1,6 +1,5 @@
 package assent.client;
 
-import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.io.InputStream;
@@ -173,17 +172,6 @@ public final class AssentClient {
             } catch (AssentException e) { // an exception would say that the request has had no effect
                 break;
             }
-        }
-        return state;
-    }
-
-    /** Submits a saga or message, or commits a TCC. */
-    TransactionState submit(String path, Map<String, Object> fields, Duration wait) {
-        TransactionState state = postAndWait(path, fields, wait);
-        if (wait.toMillis() > 0 && !state.hasEnded() && !fields.containsKey("parent")) {
-            Warnings.CLIENT.logOnce("The wait of submit() or commit() has ended before the transaction {0}, which goes on. Do "
-                    + "not take its status for the result, but ask status(xid) later. A program that does so can pass "
-                    + "Duration.ZERO. The command \"assentctl txn show {0}\" says which call fails, and why", state.xid());
         }
         return state;
     }

@@ -16,8 +16,6 @@ public final class Call {
     private static final int ID_BYTES_MAX = 128;
     private static final int KEY_XID_BYTES_MAX = 110;
 
-    /** The guard resets it before an effect. */
-    boolean isOpRead;
     private final String namespace;
     private final String xid;
     private final String incarnation;
@@ -96,7 +94,6 @@ public final class Call {
 
     /** {@code try}, {@code confirm}, {@code cancel}, {@code action}, {@code compensate} or {@code query}. */
     public String op() {
-        isOpRead = true;
         return op;
     }
 
@@ -108,6 +105,11 @@ public final class Call {
     /** Whether it is a compensation whose action is known to have succeeded. */
     boolean followsSuccess() {
         return followsSuccess;
+    }
+
+    /** Not part of the API. Whether it stands for a broker's message. */
+    public boolean isDelivery() {
+        return branch.startsWith("consumer:");
     }
 
     long beginToken() {

@@ -1,8 +1,6 @@
 package assent.client;
 
-import assent.client.internal.CallThreads;
-import assent.client.internal.GuardEntry;
-import assent.client.internal.HandlerWatch;
+import assent.client.internal.GuardObserver;
 import assent.client.internal.OwnSql;
 import assent.client.internal.WaitingMessages;
 import assent.client.internal.WaitingMessages.Running;
@@ -14,16 +12,12 @@ import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
-import java.util.WeakHashMap;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 
 /**
@@ -41,12 +35,7 @@ public final class Guard {
     private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
     private static final Runnable NOTHING = () -> { };
     private static final int KEY_BYTES_MIN = 16;
-    private static final int CAUSES_MAX = 10;
-    /** Its SQLSTATE is HY000. */
-    private static final int MYSQL_CHECK_VIOLATION = 3819;
     private static final int QUERY_WAIT_SECONDS = 2;
-    private static final Set<DataSource> CHECKED_SOURCES =
-            Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
 
     private final DataSource dataSource;
     private final List<byte[]> keys;
@@ -130,7 +119,9 @@ public final class Guard {
             status = handleCall(method, target, ignoreCase(headers), body, effect);
             return status;
         } finally {
-            HandlerWatch.CURRENT.get().noteResult(ignoreCase(headers), status);
+            for (GuardObserver observer : LocalTransaction.listObservers()) {
+                observer.noteResult(ignoreCase(headers), status);
+            }
         }
     }
 
@@ -163,28 +154,8 @@ public final class Guard {
             return verdict.isSuccess() ? 200 : 409;
         } catch (Refusal e) {
             LOG.log(Level.DEBUG, "Refused branch {0} of {1}: {2}", call.branch(), call.xid(), e.getMessage());
-            String refused = "MESSAGE".equals(headers.apply("Assent-Mode")) ? "message" : call.op();
-            if (!refused.matches("action|try")) {
-                Warnings.CLIENT.reportMistake("an effect has refused a " + refused + ", which must succeed, so the coordinator "
-                        + "repeats it, and its transaction waits. Refuse only in a saga's action or a try");
-            }
             return 409;
-        } catch (SQLException | RuntimeException e) {
-            if (call.op().matches("action|try") && headers.apply("Assent-Attempt") != null) {
-                explainViolation(e);
-            }
-            throw e;
         }
-    }
-
-    /** The application may still turn it into a refusal. A server logs only the root cause of one that it does not catch. */
-    private static void explainViolation(Throwable error) {
-        Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX)
-                .filter(cause -> cause instanceof SQLException sql
-                        && (String.valueOf(sql.getSQLState()).startsWith("23") || sql.getErrorCode() == MYSQL_CHECK_VIOLATION))
-                .reduce((outer, inner) -> inner)
-                .ifPresent(root -> root.addSuppressed(new Refusal("After 500, the coordinator repeats this call, and its "
-                        + "transaction waits. To refuse the call, catch the violation and throw Guard.Refusal")));
     }
 
     /** After a refusal during the commit, only the guard rows show whether any work has stayed. */
@@ -215,8 +186,7 @@ public final class Guard {
             throw new IllegalStateException("the guard needs an open transaction, but this connection has auto-commit. Within "
                     + "@Transactional, pass DataSourceUtils.getConnection(dataSource)");
         }
-        CallThreads.noteForeignCall();
-        return CallSites.enter(call, new GuardRows(connection, call, call.scopedKey(), 0), true, null, 0);
+        return reportEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter(), null, 0);
     }
 
     /**
@@ -264,15 +234,10 @@ public final class Guard {
         return verdict == Verdict.RUN;
     }
 
-    /** Distinct events may share an id that their sender has chosen, and Spring gives each delivery a new one. */
+    /** Distinct events may share an id that their sender has chosen. */
     private static boolean reportForeignId(boolean isFirst, String consumer, String id) {
-        if (MESSAGE_ID.matcher(id).matches()) {
+        if (isFirst || MESSAGE_ID.matcher(id).matches()) {
             return isFirst;
-        } else if (isFirst) {
-            Warnings.CLIENT.reportMistake("Guard.consume() has got an id that is no Assent-Message-Id. If it changes with each "
-                    + "delivery, as MessageHeaders.getId() does, a redelivery is handled again. Pass that header, or give "
-                    + "another producer's id to Guard.consumeMessage()");
-            return true;
         }
         String problem = consumer + " has handled the id " + id + " before, but that is no Assent-Message-Id, so this may be "
                 + "another event: pass the message's headers to Guard.consumeMessage()";
@@ -301,12 +266,10 @@ public final class Guard {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             WaitingMessages.swapCall(new Running(call, connection));
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = CallSites.enter(call, rows, fenced, effect, requestHash);
+            Verdict verdict = reportEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
             if (verdict == Verdict.RUN) {
                 try {
-                    call.isOpRead = false;
                     effect.apply(connection, call);
-                    CallSites.checkUndoing(call, effect, requestHash);
                 } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
                     if (!fenced && call.op().equals("action")) {
                         rows.checkRollback(e, dataSource);
@@ -317,9 +280,6 @@ public final class Guard {
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
                 if (!fenced && connection.isClosed()) {
                     throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
-                }
-                if (!GuardEntry.isDelivery(call)) {
-                    HandlerWatch.CURRENT.get().compareEffects(new CallNote(rows, call));
                 }
             }
             if (!fenced && verdict.isSuccess()) {
@@ -334,31 +294,24 @@ public final class Guard {
         });
     }
 
+    private static Verdict reportEntry(Call call, Verdict verdict, Effect effect, int requestHash) {
+        if (verdict == Verdict.EMPTY && call.followsSuccess()) {
+            Warnings.CLIENT.logOnce("The guard skips the compensation of branch {0} of {1}, although its action has succeeded, "
+                    + "so the rollback may leave that work. Enter the guard in the action too, on the same database, and delete "
+                    + "no guard row of an unfinished transaction", call.branch(), call.xid());
+        }
+        LocalTransaction.listObservers().forEach(observer -> observer.noteEntry(call, verdict, effect, requestHash));
+        return verdict;
+    }
+
     boolean hasCommitted(Call call) throws SQLException {
         return LocalTransaction.run(dataSource,
                 (connection, fenced) -> new GuardRows(connection, call, call.scopedKey(), QUERY_WAIT_SECONDS).hasCommitted());
     }
 
-    /** The query may read the entire table, so it runs once for each database. */
-    private void checkSender(Call call) {
-        try {
-            if (CHECKED_SOURCES.add(dataSource) && !LocalTransaction.run(dataSource,
-                    (connection, fenced) -> new GuardRows(connection, call, null, 0).hasSentMessage())) {
-                Warnings.CLIENT.reportMistake("the guard reports that a message's transaction has not committed, but no message "
-                        + "has been sent through this database. The handler of the query's URL must use that of the sender");
-            }
-        } catch (SQLException e) { // the response is known already
-            LOG.log(Level.WARNING, "Cannot check whether this database has sent a message", e);
-        }
-    }
-
     private int answerQuery(Call call) throws SQLException {
         try {
-            if (hasCommitted(call)) {
-                return 200;
-            }
-            checkSender(call);
-            return 409;
+            return hasCommitted(call) ? 200 : 409;
         } catch (SQLException e) {
             if (e instanceof SQLTimeoutException || "57014".equals(e.getSQLState())) {
                 return 425; // the sender's transaction is still running

@@ -1,6 +1,6 @@
 package assent.client;
 
-import assent.client.internal.HandlerWatch;
+import assent.client.internal.GuardObserver;
 import assent.client.internal.Strictness;
 import java.util.ArrayList;
 import java.util.List;
@@ -24,14 +24,14 @@ public final class GuardContext
     /** Those of the applications that are running. */
     static final Set<ConfigurableListableBeanFactory> FACTORIES = new CopyOnWriteArraySet<>();
     /** The starters of those that have one. A search of the beans is too slow for every call. */
-    private static final Map<ConfigurableListableBeanFactory, List<HandlerWatch.Factory>> STARTERS = new ConcurrentHashMap<>();
+    private static final Map<ConfigurableListableBeanFactory, List<GuardObserver>> STARTERS = new ConcurrentHashMap<>();
 
-    static List<HandlerWatch.Factory> listStarters() {
-        List<HandlerWatch.Factory> all = new ArrayList<>();
+    static List<GuardObserver> listStarters() {
+        List<GuardObserver> all = new ArrayList<>();
         for (ConfigurableListableBeanFactory beans : FACTORIES) {
-            List<HandlerWatch.Factory> own = STARTERS.getOrDefault(beans, List.of());
+            List<GuardObserver> own = STARTERS.getOrDefault(beans, List.of());
             if (own.isEmpty()) {
-                own = beans.getBeanProvider(HandlerWatch.Factory.class).stream().toList();
+                own = beans.getBeanProvider(GuardObserver.class).stream().toList();
                 STARTERS.replace(beans, own);
             }
             all.addAll(own);

@@ -214,11 +214,6 @@ final class GuardRows {
                 + "before its work had finished. Repair the data, then correct the state " + state + " in assent_branch");
     }
 
-    /** Whether a {@link Message} has ever committed here. It may read the entire table. */
-    boolean hasSentMessage() throws SQLException {
-        return hasRow("select 1 from assent_branch where branch = '00' and state = ? limit 1", TRIED);
-    }
-
     private boolean hasRow(String sql, Object... values) throws SQLException {
         return run(statement -> statement.getResultSet().next(), sql, values);
     }
@@ -417,7 +412,7 @@ final class GuardRows {
         }
         if (postgresql) {
             if (hasRow("select 1 from pg_catalog.pg_class where oid = to_regclass('assent_branch') and relpersistence = 'u'")) {
-                Warnings.CLIENT.reportMistake("the table assent_branch is unlogged, so a repetition after a crash of PostgreSQL "
+                Warnings.CLIENT.logOnce("The table assent_branch is unlogged, so a repetition after a crash of PostgreSQL "
                         + "runs again. Make it logged");
             }
         } else {
@@ -441,18 +436,6 @@ final class GuardRows {
     private void update(String key, int state, long token) throws SQLException {
         execute("update assent_branch set state = ?, token = ?, update_time = current_timestamp(6) "
                 + "where xid = ? and branch = ?", state, token, key, call.branch());
-    }
-
-    boolean isPostgresql() {
-        return postgresql;
-    }
-
-    /** Returns 0 if the statement has no row. */
-    long readNumber(String sql, Object... values) throws SQLException {
-        return run(statement -> {
-            ResultSet rows = statement.getResultSet();
-            return rows != null && rows.next() ? rows.getLong(1) : 0;
-        }, sql, values);
     }
 
     private Row execute(String sql, Object... values) throws SQLException {

@@ -1,13 +1,11 @@
 package assent.client;
 
-import assent.client.internal.CallThreads;
-import assent.client.internal.GuardEntry;
-import assent.client.internal.ResponseChecks;
+import assent.client.internal.GuardObserver;
 import assent.client.internal.RollbackWarnings;
 import assent.client.internal.Warnings;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.Map;
+import java.util.List;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
@@ -41,16 +39,7 @@ final class LocalTransaction {
 
     /** With Spring, everything that the work does through this data source takes part. */
     static <T> T run(DataSource source, Work<T> work) throws SQLException {
-        CallThreads.noteArrival();
-        CallThreads.Opened call = new CallThreads.Opened();
-        boolean committed = false;
-        try {
-            T result = HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
-            committed = true;
-            return result;
-        } finally {
-            call.end(committed);
-        }
+        return HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
     }
 
     /** Call it at the end of the work. The step follows the callbacks that Spring runs before the commit. */
@@ -60,28 +49,8 @@ final class LocalTransaction {
         }
     }
 
-    /** A saga, TCC or message with these fields has begun, and ignores the thread's transaction. Returns {@code state}. */
-    static TransactionState watchEnclosing(Map<String, Object> fields, TransactionState state) {
-        if (HAS_SPRING && !fields.containsKey("parent")) {
-            boolean isRolledBack = state.status().matches("ROLL(?:ING|ED)_BACK");
-            if (!SpringTransaction.compareOutcomes(state, isRolledBack)) {
-                // A TCC has no fields, and may be the fallback for one that an exception has closed.
-                ResponseChecks.addSuccessCheck("result " + fields.get("xid"), () -> {
-                    if (isRolledBack && !state.isRead) {
-                        Warnings.CLIENT.logOnce("A request responds with success although its saga or TCC {0} has rolled back. "
-                                + "Check the status that submit() returns, and end a Tcc with commit() or rollback()",
-                                state.xid());
-                    }
-                });
-            }
-            state.isRead = false;
-        }
-        return state;
-    }
-
-    /** Returns false if the application has no starter. Throws if that refuses the call. */
-    static boolean passToStarter(GuardEntry entry) {
-        return HAS_SPRING && SpringTransaction.passToStarter(entry);
+    static List<GuardObserver> listObservers() {
+        return HAS_SPRING ? GuardContext.listStarters() : List.of();
     }
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */
@@ -133,7 +102,7 @@ final class LocalTransaction {
     private static void checkKeptChanges(Connection connection) throws SQLException {
         if (connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
                 && RollbackWarnings.hasKeptChanges(connection)) {
-            Warnings.CLIENT.reportMistake("a failed effect has left changes in a table without transactions, such as MyISAM, and "
+            Warnings.CLIENT.logOnce("A failed effect has left changes in a table without transactions, such as MyISAM, and "
                     + "a repetition makes them again. Convert that table to InnoDB");
         }
     }

@@ -20,7 +20,7 @@ public final class Message {
     Message(AssentClient client, String xid) {
         this.client = client;
         this.xid = xid;
-        this.steps = new StepList(xid);
+        this.steps = new StepList();
         this.fields = Json.object("xid", xid, "steps", steps);
     }
 
@@ -37,8 +37,7 @@ public final class Message {
 
     /** Sends the message unconditionally and waits up to {@code wait} for its delivery. */
     public TransactionState submit(Duration wait) {
-        steps.markSubmitted();
-        return LocalTransaction.watchEnclosing(fields, client.submit("/transaction/message", fields, wait));
+        return client.postAndWait("/transaction/message", fields, wait);
     }
 
     /**
@@ -50,7 +49,6 @@ public final class Message {
      *     otherwise than the local transaction
      */
     public void submitWith(Guard guard, String queryUrl, Guard.Effect work) throws SQLException {
-        steps.markSubmitted();
         if ((queryUrl == null || queryUrl.isEmpty()) && fields.get("resource") == null) {
             throw new IllegalArgumentException("queryUrl is empty, so the message would be sent even without a commit");
         }

@@ -131,7 +131,7 @@ record OutboxTable(String owners, String namespace, String name, String resource
         }
         if (postgresql) {
             values.addAll(List.of(namespace, xidPrefix, location));
-            return change(OwnSql.SEND, connection, insert + "select " + marks + owner + " and ? = "
+            return change(OwnSql.OTHER, connection, insert + "select " + marks + owner + " and ? = "
                     + (location.isEmpty() ? "''" : POSTGRESQL_SERVER), values) > 0 ? xid : null;
         }
         List<String> lastId;

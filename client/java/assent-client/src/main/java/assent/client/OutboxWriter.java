@@ -8,13 +8,11 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Collection;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
@@ -100,28 +98,14 @@ public final class OutboxWriter {
                 throw new IllegalStateException("a message needs an open transaction, but the connection is in auto-commit");
             }
             OutboxMessage message = new OutboxMessage(key, step, json);
-            checkArgumentOrder(key, step.fields().get("payload"));
             Call call = message.isIndependent ? null : findCall(connection);
             XaTransaction xa = message.isIndependent || !connection.isWrapperFor(XaTransaction.class) ? null
                     : connection.unwrap(XaTransaction.class);
             String parent = call != null ? call.xid() : xa != null && xa.stepOwner() != null ? xa.stepOwner()
                     : message.isIndependent ? null : message.parent;
-            if (parent != null) {
-                WaitingMessages.add(parent, message.url, message.orderingKey);
-            } else if (!message.isIndependent && WaitingMessages.isUndoing(message.url, message.orderingKey)) {
-                warnOnce("A compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer "
-                        + "gets only the second. If they describe changes, give both the option independent, or send "
-                        + "none in the compensation. If they describe the current state, give that option to the second");
-            }
             lastConnection = connection;
             ordered |= key != null;
             String branch = call != null ? call.branch() : xa != null && parent == null ? xa.xid() : null;
-            String owner = parent != null ? parent : branch;
-            if (key != null && owner != null
-                    && WaitingMessages.switchesResource(owner, message.url, message.orderingKey, resource)) {
-                warnOnce("A transaction sends messages with one key through the outboxes of two databases, which deliver them in "
-                        + "any order. Send them through one");
-            }
             String xid = sendRow(connection, message, parent, branch);
             if (xid != null) {
                 return xid;
@@ -312,14 +296,6 @@ public final class OutboxWriter {
     private void warnOfPreparing(String reason) {
         warnOnce("The outbox of " + resource + " needs the cluster for each commit, and a restore of the cluster loses the "
                 + "undelivered messages that are newer than its backup: " + reason);
-    }
-
-    private void checkArgumentOrder(Object key, Object payload) {
-        if ((key instanceof Map || key instanceof Collection)
-                && (payload == null || payload instanceof CharSequence || payload instanceof Number || payload instanceof UUID)) {
-            warnOnce("A message has a map or collection as its key, and a single value or null as its payload. Pass the key "
-                    + "before the payload. If this key is intended, pass it as a text");
-        }
     }
 
     private void warnOnce(String warning) {

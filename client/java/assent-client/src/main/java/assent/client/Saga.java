@@ -1,6 +1,5 @@
 package assent.client;
 
-import assent.client.internal.Warnings;
 import java.time.Duration;
 import java.util.Map;
 
@@ -12,7 +11,7 @@ public final class Saga {
 
     Saga(AssentClient client, String xid) {
         this.client = client;
-        this.steps = new StepList(xid);
+        this.steps = new StepList();
         this.fields = Json.object("xid", xid, "steps", steps);
     }
 
@@ -29,13 +28,6 @@ public final class Saga {
 
     /** Submits the saga and waits up to {@code wait} for its end. A rollback is a state, not an exception. */
     public TransactionState submit(Duration wait) {
-        steps.markSubmitted();
-        int exposed = Boolean.TRUE.equals(fields.get("concurrent")) && steps.size() > 1 ? steps.size() : steps.size() - 1;
-        if (!"retry".equals(fields.get("onFailure"))
-                && steps.stream().limit(Math.max(0, exposed)).anyMatch(step -> step.get("compensateUrl") == null)) {
-            Warnings.CLIENT.reportMistake("a step of a saga has no compensation, so its work stays if another step fails, "
-                    + "although the saga is then ROLLED_BACK. If there is nothing to undo, declare compensate(\"\")");
-        }
-        return LocalTransaction.watchEnclosing(fields, client.submit("/transaction/saga", fields, wait));
+        return client.postAndWait("/transaction/saga", fields, wait);
     }
 }

@@ -2,9 +2,8 @@ package assent.client;
 
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardBegin;
-import assent.client.internal.GuardEntry;
+import assent.client.internal.GuardObserver;
 import assent.client.internal.GuardScope;
-import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
@@ -37,7 +36,6 @@ import org.springframework.util.ReflectionUtils;
 /** A {@link LocalTransaction} of the application's transaction manager. This class is loaded only if Spring is present. */
 final class SpringTransaction {
     private static final System.Logger LOG = System.getLogger("assent.client");
-    private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
     private static final ClassValue<Boolean> IS_CALLBACK = new ClassValue<>() {
         @Override
         protected Boolean computeValue(Class<?> type) {
@@ -55,24 +53,17 @@ final class SpringTransaction {
     }
 
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
-        HandlerWatch handler = HandlerWatch.CURRENT.get();
-        handler.enterGuard();
+        List<GuardObserver> observers = GuardContext.listStarters();
         List<Runnable> cleanups = new ArrayList<>();
         try {
-            return runWatched(given, work, handler, cleanups);
+            observers.forEach(observer -> cleanups.add(0, observer.enterGuard()));
+            return runWatched(given, work, observers, cleanups);
         } finally {
             cleanups.forEach(Runnable::run);
-            handler.leaveGuard();
         }
     }
 
-    static boolean passToStarter(GuardEntry entry) {
-        List<HandlerWatch.Factory> starters = GuardContext.listStarters();
-        starters.forEach(starter -> starter.noteEntry(entry));
-        return !starters.isEmpty();
-    }
-
-    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch handler,
+    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, List<GuardObserver> observers,
             List<Runnable> cleanups) throws SQLException {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
@@ -103,7 +94,7 @@ final class SpringTransaction {
         try {
             result = runOnBoundConnection(source, jta, (connection, fenced) -> {
                 if (ofJdbc != null) {
-                    for (HandlerWatch.Factory starter : GuardContext.listStarters()) {
+                    for (GuardObserver starter : observers) {
                         cleanups.add(0, starter.openScope(ofJdbc, source));
                         flushes.add(starter.enlistUnits(source, connection));
                     }
@@ -125,7 +116,9 @@ final class SpringTransaction {
         if (result instanceof Guard.Verdict verdict && verdict != Guard.Verdict.RUN) {
             TransactionSynchronizationManager.getResourceMap().values().forEach(SpringTransaction::discardChanges);
         }
-        handler.prepareCommit(status::flush);
+        for (GuardObserver observer : observers) {
+            observer.prepareCommit(status::flush);
+        }
         commit(manager, status, source, flushes);
         return result;
     }
@@ -133,14 +126,10 @@ final class SpringTransaction {
     /** The proxy lends the connection that JdbcTemplate uses, so the commit passes neither the manager nor its callbacks. */
     private static <T> T runInEnclosing(DataSource proxy, ConnectionHolder holder, LocalTransaction.Work<T> work)
             throws SQLException {
-        long earlierCallbacks = countCallbacks();
         return LocalTransaction.runOnConnection(proxy, (connection, fenced) -> {
             T result = work.run(connection, fenced);
             if (holder.isRollbackOnly()) {
                 throw new SQLException(ROLLBACK_ONLY);
-            } else if (countCallbacks() > earlierCallbacks) {
-                Warnings.CLIENT.reportMistake("an effect commits an enclosing transaction before its own callbacks or listeners, "
-                        + "so a repetition skips their work. Call the guard outside @Transactional");
             }
             return result;
         });
@@ -208,32 +197,6 @@ final class SpringTransaction {
     private static Object invoke(Object target, String name) {
         Method method = target == null ? null : ReflectionUtils.findMethod(target.getClass(), name);
         return method != null && method.trySetAccessible() ? ReflectionUtils.invokeMethod(method, target) : null;
-    }
-
-    /**
-     * Warns if the enclosing transaction ends otherwise than {@code state}, unless the application has seen a rollback.
-     * Returns whether there is such a transaction.
-     */
-    static boolean compareOutcomes(TransactionState state, boolean isRolledBack) {
-        boolean isEnclosed = TransactionSynchronizationManager.isActualTransactionActive()
-                && TransactionSynchronizationManager.isSynchronizationActive();
-        if (isEnclosed) {
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void afterCompletion(int outcome) {
-                    if (isRolledBack && outcome == STATUS_COMMITTED && !state.isRead) {
-                        LOG.log(Level.WARNING, "A transaction has committed although its saga or TCC {0} has rolled back. Check "
-                                + "the status that submit() returns, and end a Tcc with commit() or rollback()", state.xid());
-                    } else if (!isRolledBack && (outcome == STATUS_ROLLED_BACK
-                            || outcome == STATUS_UNKNOWN && !WARNED_OF_SUBMISSION.getAndSet(true))) {
-                        LOG.log(Level.WARNING, "The saga, TCC or message {0} stays although the transaction that submitted it "
-                                + "rolls back or may do so. Use declared steps or the outbox, or Propagation.NOT_SUPPORTED if "
-                                + "that is intended", state.xid());
-                    }
-                }
-            });
-        }
-        return isEnclosed;
     }
 
     private static void commit(PlatformTransactionManager manager, TransactionStatus status, DataSource source,

@@ -1,10 +1,8 @@
 package assent.client;
 
-import assent.client.internal.Warnings;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 
 /** A step of a saga or a delivery of a message. Each method returns a changed copy. */
 public final class Step {
@@ -48,11 +46,6 @@ public final class Step {
     Map<String, Object> checkFields() {
         if (fields.get("resource") == null) {
             requireUrl("actionUrl", fields.get("actionUrl"));
-            if (fields.get("payload") != null && "".equals(fields.get("actionUrl"))
-                    && Objects.toString(fields.get("compensateUrl"), "").isEmpty()) {
-                Warnings.CLIENT.reportMistake("a step has a payload but only empty URLs, so it succeeds without a call. Check "
-                        + "the settings of those URLs");
-            }
         }
         return fields;
     }

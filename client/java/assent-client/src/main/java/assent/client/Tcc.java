@@ -1,19 +1,15 @@
 package assent.client;
 
-import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
-import java.util.Collections;
-import java.util.HashMap;
 import java.util.LinkedHashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** A TCC transaction whose tries the application makes. Closing it before a commit rolls it back. */
 public final class Tcc implements AutoCloseable {
-    private final Map<String, TryHeaders> tries = Collections.synchronizedMap(new HashMap<>());
+    private final Set<String> registered = ConcurrentHashMap.newKeySet();
     /** The cluster may have these branches, although the caller has got no headers for their tries. */
     private final Set<String> untried = ConcurrentHashMap.newKeySet();
     private final AssentClient client;
@@ -25,10 +21,6 @@ public final class Tcc implements AutoCloseable {
         this.client = client;
         this.xid = begun.path("xid").asText();
         this.incarnation = begun.path("incarnation").asText();
-        if (!begun.path("created").asBoolean(true)) {
-            Warnings.CLIENT.reportMistake("beginTcc() has got the xid of an existing transaction. That may have ended, and "
-                    + "otherwise its earlier branches share the decision. Use a new xid for each attempt");
-        }
     }
 
     public String xid() {
@@ -44,14 +36,10 @@ public final class Tcc implements AutoCloseable {
                     "xid", xid, "branch", name, "confirmUrl", confirmUrl, "cancelUrl", cancelUrl, "payload", payload));
             untried.remove(name);
         } catch (OutcomeUnknownException e) {
-            if (!tries.containsKey(name)) {
+            if (!registered.contains(name)) {
                 untried.add(name);
             }
             throw e;
-        }
-        if (tries.containsKey(name)) {
-            Warnings.CLIENT.reportMistake("Tcc.branch() has got the same name twice, so the guard skips the second try. Give "
-                    + "each piece of work a name of its own, and repeat a try with the headers that it had");
         }
         Map<String, String> headers = new LinkedHashMap<>();
         headers.put("Assent-Encoding", "percent");
@@ -61,9 +49,8 @@ public final class Tcc implements AutoCloseable {
         headers.put("Assent-Incarnation", incarnation);
         headers.put("Assent-Op", "try");
         headers.values().removeIf(String::isEmpty);
-        TryHeaders result = new TryHeaders(headers);
-        tries.merge(name, result, (earlier, later) -> earlier.isRead ? earlier : later);
-        return result;
+        registered.add(name);
+        return headers;
     }
 
     /**
@@ -88,23 +75,17 @@ public final class Tcc implements AutoCloseable {
         }
         boolean wasDecided = decided;
         decided = true;
-        TransactionState state;
         try {
-            state = client.submit("/transaction/commit", Map.of("xid", xid), wait);
+            return client.postAndWait("/transaction/commit", Map.of("xid", xid), wait);
         } catch (AssentException e) {
             decided = wasDecided || e instanceof OutcomeUnknownException || e.code().startsWith("TXN_");
             throw e;
         }
-        return LocalTransaction.watchEnclosing(Map.of(), state);
     }
 
     /** Decides to roll back and waits up to {@code wait} for the cancels. */
     public TransactionState rollback(Duration wait) {
         decided = true;
-        if (!List.copyOf(tries.values()).stream().allMatch(headers -> headers.isRead)) {
-            Warnings.CLIENT.reportMistake("the headers that Tcc.branch() returns were not used. If the try has run without them, "
-                    + "a guarded cancel finds no try and leaves its work. Make the try with those headers, through the guard");
-        }
         boolean interrupted = Thread.interrupted(); // or the client would send nothing, and the locks would stay
         try {
             return client.postAndWait("/transaction/rollback", Map.of("xid", xid), interrupted ? Duration.ZERO : wait);
@@ -118,10 +99,7 @@ public final class Tcc implements AutoCloseable {
     @Override
     public void close() {
         if (!decided) {
-            TransactionState state = rollback(Duration.ZERO);
-            if (!tries.isEmpty()) { // otherwise it has only held locks
-                LocalTransaction.watchEnclosing(Map.of(), state);
-            }
+            rollback(Duration.ZERO);
         }
     }
 

@@ -7,8 +7,6 @@ import java.util.Set;
 public final class TransactionState {
     private static final Set<String> ENDED = Set.of("COMMITTED", "ROLLED_BACK", "STOPPED");
 
-    /** Whether the application has asked for its status, outcome or reason. */
-    volatile boolean isRead;
     private final JsonNode data;
 
     TransactionState(JsonNode data) {
@@ -21,7 +19,7 @@ public final class TransactionState {
 
     /** For example {@code RUNNING}, {@code COMMITTED} or {@code ROLLED_BACK}. */
     public String status() {
-        return readField("status");
+        return data.path("status").asText();
     }
 
     public boolean hasEnded() {
@@ -35,22 +33,17 @@ public final class TransactionState {
 
     /** Empty, or {@code IN_DOUBT}, {@code HEURISTIC} or {@code UNVERIFIED}. */
     public String outcome() {
-        return readField("outcome");
+        return data.path("outcome").asText();
     }
 
     /** Why the transaction was rolled back. */
     public String reason() {
-        return readField("reason");
+        return data.path("reason").asText();
     }
 
     /** The response of a step with {@link Step#keepResult()}, or a missing node. */
     public JsonNode result(String step) {
         return data.path("results").path(step);
-    }
-
-    private String readField(String name) {
-        isRead = true;
-        return data.path(name).asText();
     }
 
     @Override

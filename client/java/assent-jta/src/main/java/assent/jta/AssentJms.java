@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.JtaSupport;
 import jakarta.jms.Connection;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
@@ -59,7 +60,7 @@ public final class AssentJms {
                 target.getClass().getMethod("setXaAckMode", int.class).invoke(target, Session.AUTO_ACKNOWLEDGE);
             }
         } catch (ReflectiveOperationException e) {
-            AssentJta.LOG.log(Level.DEBUG, "The broker has no xaAckMode", e);
+            JtaSupport.LOG.log(Level.DEBUG, "The broker has no xaAckMode", e);
         }
     }
 

@@ -3,16 +3,16 @@ package assent.jta;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.TransactionState;
-import assent.client.internal.CallThreads;
-import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Children;
 import assent.jta.internal.cluster.Invitation;
 import assent.jta.internal.cluster.Nesting;
 import assent.jta.internal.engine.Completion;
+import assent.jta.internal.engine.Diagnostics;
 import assent.jta.internal.engine.GlobalTransaction;
 import assent.jta.internal.engine.TableWatch;
-import assent.jta.internal.engine.UnseenWrites;
 import assent.jta.internal.sql.Savepoints;
+import assent.jta.internal.sql.WrittenTables;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -24,18 +24,15 @@ import java.io.InputStream;
 import java.lang.System.Logger.Level;
 import java.net.URI;
 import java.nio.ByteBuffer;
-import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
-import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 
@@ -59,7 +56,6 @@ public final class AssentPropagation {
     public static final String RAN_STEP_HEADER = "Assent-Ran-Step";
     public static final String STEP_TABLES_HEADER = "Assent-Step-Tables";
     public static final String WRITTEN_TABLES_HEADER = "Assent-Written-Tables";
-    private static final int KEY_BYTES_MIN = 32;
     private static final String FAILED_TRANSACTION = "25P02";
     private static final int UNAUTHORIZED = 401;
     private static final int NOT_FOUND = 404;
@@ -74,21 +70,21 @@ public final class AssentPropagation {
     /** {@code keys} are secrets that the services share. The first one signs, and all verify. */
     public AssentPropagation(AssentJta jta, List<String> keys) {
         this.jta = jta;
-        this.keys = parseKeys(keys);
+        this.keys = Invitation.parseKeys(keys);
     }
 
-    public static List<byte[]> parseKeys(List<String> texts) {
-        List<byte[]> keys = texts.stream().map(key -> key.strip().getBytes(StandardCharsets.UTF_8)).toList();
-        if (keys.isEmpty() || keys.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
-            throw new IllegalArgumentException("assent.propagation.key: set it to a secret of at least " + KEY_BYTES_MIN
-                    + " characters that the services share, such as the output of: openssl rand -hex 32");
-        }
-        return keys;
-    }
-
-    /** It applies to all transactions of the manager. The default is {@code WARN}. */
+    /** It applies to all transactions of the manager. Only {@code REFUSE} checks the work, and loads the diagnostics for that. */
     public void setUnseenWritePolicy(UnseenWritePolicy policy) {
-        jta.unseenWrites().setPolicy(Objects.requireNonNull(policy, "policy"));
+        jta.allowsUnseenWrites = Objects.requireNonNull(policy, "policy") == UnseenWritePolicy.ALLOW;
+        jta.refusesUnseenWrites = policy == UnseenWritePolicy.REFUSE;
+        try {
+            if (jta.refusesUnseenWrites && jta.diagnostics() == Diagnostics.NONE) {
+                jta.setDiagnostics((Diagnostics) Class.forName("assent.jta.diagnostics.JtaChecks").getConstructor(AssentJta.class)
+                        .newInstance(jta));
+            }
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException("cannot load the diagnostics", e);
+        }
     }
 
     /** Not part of the API. */
@@ -112,60 +108,24 @@ public final class AssentPropagation {
         return method.equals("GET") || method.equals("HEAD") || method.equals("OPTIONS");
     }
 
-    /** Not part of the API. Call it before any request. Returns whether the thread may be working for another one's call. */
+    /** Not part of the API. Call it before any request. Returns whether {@link #checkRequest} needs it without a transaction. */
     public boolean checkThread() {
         jta.checkCaller();
-        return jta.framework().workerWrites().watchesThread()
-                || jta.unseenWrites().findSuspendedCaller(jta.callingTransaction()) != null;
+        return jta.diagnostics() != Diagnostics.NONE;
     }
 
-    /** Not part of the API. Call it before any request to a service that joins. */
-    public void checkRequest(URI uri) {
-        jta.unseenWrites().checkRequest(jta.callingTransaction(), uri.getRawAuthority());
+    /** Not part of the API. Call it before a request to a service that joins, if the thread has no transaction. */
+    public void checkRequest(String method, URI uri, String origin) {
+        jta.diagnostics().checkRequest(isSafe(method), uri.getRawAuthority());
+        if (!isSafe(method)) {
+            jta.framework().noteOutsideCall(origin);
+        }
     }
 
     /** Not part of the API. The {@link #VOTE_HEADER} that a query proves with {@link Joined#proveVote}, or null. */
     public String findProvenVote(String query) {
         String xid = Invitation.findProvenVote(keys, query);
         return xid == null ? null : xid + "=commit";
-    }
-
-    /** Not part of the API. A request that may change data goes to a service that joins, but without a transaction. */
-    public void noteOutsideCall(String origin) {
-        jta.framework().noteOutsideCall(origin);
-        if (jta.isInStep()) {
-            jta.activeTransaction().completion.step().doubt().noteOutsideCall(origin);
-        }
-        try {
-            jta.framework().workerWrites().checkRequest();
-        } catch (SQLException e) {
-            throw new AssentException("UNSUPPORTED", e.getMessage(), null);
-        }
-    }
-
-    /** Not part of the API. Such a request has been sent, and the service has not refused it for lack of a transaction. */
-    public void noteSentOutsideCall() {
-        jta.framework().workerWrites().noteRequest();
-    }
-
-    /** Not part of the API. Within a transaction, a client creates a request that should reach {@link #claimRequest}. */
-    public void expectRequest(Object request, String service) {
-        requireTransaction().unclaimedRequests.put(request, service);
-    }
-
-    /** Not part of the API. The interceptor has got this request. */
-    public void claimRequest(Object request) {
-        if (hasTransaction()) {
-            requireTransaction().unclaimedRequests.remove(request);
-        }
-    }
-
-    /** Not part of the API. The thread sends a request, perhaps to a listed service. A step's compensation may undo it. */
-    public void noteAnyRequest(Supplier<Optional<String>> service) {
-        GlobalTransaction transaction = jta.activeTransaction();
-        if (transaction != null && transaction.completion.step() == null && !transaction.completion.children().awaitsAnyVote()) {
-            service.get().ifPresent(transaction.plainRequests::add);
-        }
     }
 
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */
@@ -194,14 +154,9 @@ public final class AssentPropagation {
             throw transaction.refuseWork("it sends no more requests");
         }
         try {
-            if (!isSafe(method)) {
-                jta.framework().workerWrites().checkRequest();
-                jta.framework().workerWrites().noteRequest();
-            }
+            jta.diagnostics().checkRequest(isSafe(method), uri.getRawAuthority());
             return new Call(transaction, new Children.Request(method, URI.create(uri.toASCIIString()),
                     body == null ? null : ByteBuffer.wrap(body.clone())));
-        } catch (SQLException e) {
-            throw refuseCall(e.getMessage());
         } catch (RuntimeException e) {
             transaction.markForRollback(e);
             throw e instanceof OutcomeUnknownException ? new AssentException("UNREACHABLE", e.getMessage(), null) : e;
@@ -220,7 +175,13 @@ public final class AssentPropagation {
      * @param targets the request's path and query, still percent-encoded, in each form that the caller may have used
      */
     public Joined join(String header, String cluster, String method, List<String> targets) throws JoinException {
-        Invitation invitation = Invitation.verify(header, keys, method, targets);
+        Invitation invitation;
+        try {
+            invitation = Invitation.verify(header, keys, method, targets);
+        } catch (AssentException e) {
+            throw new JoinException(e.code().equals("INVALID") ? 400 : 403, "cannot join the transaction: " + e.getMessage(),
+                    null);
+        }
         Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), jta.defaultTimeout().toMillis()));
         try {
             verifyCluster(cluster);
@@ -229,8 +190,7 @@ public final class AssentPropagation {
                 nesting.begin(timeout.toMillis());
             }
             jta.begin(timeout, nesting);
-            CallThreads.noteArrival();
-            jta.unseenWrites().setRequest(requireTransaction());
+            jta.setRequest(requireTransaction());
             return new Joined(requireTransaction(), header, isSafe(method));
         } catch (AssentException e) {
             throw explainRefusal(e);
@@ -300,9 +260,10 @@ public final class AssentPropagation {
                     TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()), xid)
                     .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());
             this.cluster = jta.client().clusterIdentity();
+            enclosing.prepareCall();
             Set<String> writes = transaction.listUncommittedWrites();
             writes.addAll(enclosing == transaction ? List.of() : enclosing.listOwnWrites());
-            this.writtenTables = UnseenWrites.format(writes);
+            this.writtenTables = WrittenTables.format(writes);
             completion.children().add(header);
             completion.children().noteRequest(request);
         }
@@ -361,22 +322,19 @@ public final class AssentPropagation {
             boolean successful = status / 100 == 2;
             String vote = responseHeaders.apply(VOTE_HEADER);
             if ((successful || status >= 302 && status <= 304) && (xid + "=commit").equals(vote)) {
-                Set<String> writes = UnseenWrites.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
+                Set<String> writes = WrittenTables.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
                 hasWork = !writes.isEmpty() || responseHeaders.apply(RAN_STEP_HEADER) != null;
                 transaction.hiddenWrites.addAll(writes);
                 transaction.votedWrites.addAll(writes);
                 if (!writes.isEmpty()) {
-                    transaction.completion.children().recordWrite(transaction.listTableWatches());
-                    jta.unseenWrites().noteRemoteWrite(transaction, request.uri().getRawAuthority());
-                    jta.framework().noteRemoteWrite();
+                    List<TableWatch> own = transaction.listTableWatches();
+                    transaction.completion.children().recordWrite(own.stream().anyMatch(TableWatch::hasLocked),
+                            own.stream().anyMatch(TableWatch::hasChangedRows));
+                    jta.diagnostics().noteRemoteWrite(transaction, request.uri().getRawAuthority());
                 }
                 transaction.completion.children().recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
                     transaction.completion.children().recordRemoteStep();
-                    Set<String> tables = UnseenWrites.parse(responseHeaders.apply(STEP_TABLES_HEADER));
-                    transaction.stepWrites.addAll(tables);
-                    List.of(transaction, enclosing)
-                            .forEach(each -> each.listTableWatches().forEach(watch -> watch.noteRemoteSteps(tables)));
                     enclosing.markCall(Savepoints.Crossing.STEP);
                 } else if (hasWork || !isSafe(request.method())) {
                     enclosing.markCall(Savepoints.Crossing.REQUEST);
@@ -455,39 +413,26 @@ public final class AssentPropagation {
             this.transaction = transaction;
             this.header = header;
             this.safe = safe;
-            transaction.isChangingRequest = !safe;
         }
 
         /** Call it before the handler, with the request's {@link #WRITTEN_TABLES_HEADER} or null. */
         public void noteWrittenTables(String value) {
-            transaction.hiddenWrites.addAll(UnseenWrites.parse(value));
-        }
-
-        /** Not part of the API. It names the request in warnings. */
-        public void setRoute(Supplier<String> route) {
-            transaction.route = route;
+            transaction.hiddenWrites.addAll(WrittenTables.parse(value));
         }
 
         /** After the vote: the value of the response's {@link #WRITTEN_TABLES_HEADER}, or null if it has none. */
         public String writtenTables() {
-            return "commit".equals(vote) ? UnseenWrites.format(transaction.votedWrites) : null;
+            return "commit".equals(vote) ? WrittenTables.format(transaction.votedWrites) : null;
         }
 
-        /** The same for {@link #STEP_TABLES_HEADER}. */
+        /** Always null, because no library reads {@link #STEP_TABLES_HEADER} any more. */
         public String stepTables() {
-            return "commit".equals(vote) ? UnseenWrites.format(transaction.stepWrites) : null;
-        }
-
-        /** Not part of the API. The handler begins or ends. */
-        public void noteHandler(boolean begins) {
-            transaction.noteHandler(begins);
+            return null;
         }
 
         /** Before the end: whether the request may have written, or has run a step or called a service. */
         public boolean hasWork() {
-            return jta.currentTransaction() != transaction || !transaction.completion.children().isEmpty()
-                    || transaction.completion.branches().stream().anyMatch(branch -> branch.lease == null)
-                    || !transaction.listOwnWrites().isEmpty();
+            return jta.currentTransaction() != transaction || transaction.hasWork();
         }
 
         /** Not part of the API. The text for {@link #REFUSAL_HEADER} if the library has failed the request; or null. */
@@ -498,80 +443,6 @@ public final class AssentPropagation {
         /** Not part of the API. Whether its vote is certain to fail. */
         public boolean isRollbackOnly() {
             return transaction.delegate.getRollbackOnly();
-        }
-
-        /** Not part of the API. Reports work that may be wrong because it commits late. Throws if that is to be refused. */
-        public void reportLateCommit(String reason) {
-            jta.reportLateCommit(reason);
-        }
-
-        /**
-         * Not part of the API. The response reports success, and its body may deny that. Throws if that is to be refused.
-         *
-         * @param exception the handler's, or null
-         * @param required whether its path requires a transaction, for which a lookup has no reason
-         * @param optional whether its path is declared to need no transaction
-         */
-        public void checkSuccess(Exception exception, boolean required, boolean optional) {
-            if (jta.activeTransaction() != transaction || transaction.delegate.getRollbackOnly()) {
-                return;
-            }
-            if (exception != null) {
-                String reason = transaction.describeRequest() + " has thrown " + exception.getClass().getName()
-                        + ", but reports success, so its caller commits. Let the @ExceptionHandler respond with an error status";
-                if (!safe) {
-                    jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, reason);
-                } else if (hasWork()) {
-                    jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, reason);
-                }
-            } else if ((required || !optional) && !safe && !transaction.hasCalledOthers && transaction.completion.branches()
-                    .stream().noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
-                String reason = transaction.describeRequest() + " reports success, but has changed no row in its transaction, "
-                        + "so its caller commits alone. Decline with an error status";
-                if (required) {
-                    jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, reason);
-                } else {
-                    jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, reason + ". If it is a lookup, list its path after "
-                            + "\"optional:\" in assent.propagation.required");
-                }
-            }
-        }
-
-        /** Not part of the API. The response reports success, although the request has reached no handler. */
-        public void reportInterception() {
-            if (!safe) {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, "a filter or interceptor reports success for "
-                        + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
-                        + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
-            }
-        }
-
-        /** Not part of the API. The request responds with 4xx after a transactional method has written and returned. */
-        public void reportLostWrite() {
-            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " responds with "
-                    + "4xx, so the writes of a transactional method that has already returned roll back too. "
-                    + DoubtPolicy.KEEP_WRITE);
-        }
-
-        /** Not part of the API. The request fails, and has written since its handler threw. */
-        public void reportWriteAfterException() {
-            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " fails, so the "
-                    + "writes that follow its exception, such as those of an @ExceptionHandler, roll back too. "
-                    + DoubtPolicy.KEEP_WRITE);
-        }
-
-        /** Not part of the API. How many of the request's statements seem to have changed rows. */
-        public long countWrites() {
-            return transaction.listTableWatches().stream().mapToLong(TableWatch::countWrites).sum();
-        }
-
-        /** Not part of the API. The request has followed a redirect, and reports success without any work. */
-        public void reportIdleRedirect() {
-            if (!safe) {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " reports "
-                        + "success without a write, after a redirect, so its caller commits alone. Instead of redirecting to a "
-                        + "login or error page, respond with an error status");
-            }
         }
 
         /** Call it before {@link #rollBack} if the response is a 401 or a redirect. The same header may then come again. */
@@ -618,7 +489,7 @@ public final class AssentPropagation {
                 vote = e instanceof HeuristicMixedException ? "heuristic" : null;
                 throw new JoinException(500, "cannot vote for the commit: " + describe(e), e);
             } finally {
-                jta.unseenWrites().setRequest(null);
+                jta.setRequest(null);
             }
         }
 
@@ -631,9 +502,9 @@ public final class AssentPropagation {
                 }
             } catch (SystemException e) {
                 vote = "heuristic";
-                AssentJta.LOG.log(Level.WARNING, "The rollback of a joined request is incomplete", e);
+                JtaSupport.LOG.log(Level.WARNING, "The rollback of a joined request is incomplete", e);
             } finally {
-                jta.unseenWrites().setRequest(null);
+                jta.setRequest(null);
             }
         }
 

@@ -2,7 +2,7 @@ package assent.jta;
 
 import java.util.Locale;
 
-/** Work that the library cannot tell from a mistake. It causes a warning, unless it is declared as intended. */
+/** The kinds of work that the diagnostics cannot tell from a mistake, and refuse unless they are declared as intended. */
 public enum DoubtfulWork {
     /** A joined request writes, and has several local transactions. */
     LOCAL_TRANSACTIONS,

@@ -1,7 +1,6 @@
 package assent.spring;
 
 import assent.client.AssentClient;
-import assent.client.internal.HandlerWatch;
 import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
@@ -12,6 +11,7 @@ import assent.spring.internal.boot.DataSourceRegistrar;
 import assent.spring.internal.boot.FirstMigration;
 import assent.spring.internal.boot.ForeignDataSourceCheck;
 import assent.spring.internal.pools.ForeignPools;
+import assent.spring.internal.pools.GuardSupport;
 import assent.spring.steps.StepConfiguration;
 import assent.spring.web.PropagationConfiguration;
 import java.nio.file.Path;
@@ -29,9 +29,11 @@ import org.springframework.context.annotation.ConditionContext;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.ImportSelector;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotatedTypeMetadata;
+import org.springframework.core.type.AnnotationMetadata;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.util.Assert;
@@ -44,7 +46,7 @@ import org.springframework.util.ClassUtils;
 @AutoConfiguration(beforeName = {BootClasses.JTA_3, BootClasses.JTA_4, BootClasses.XA_3, BootClasses.XA_4,
     BootClasses.DATA_SOURCE_3, BootClasses.DATA_SOURCE_4, BootClasses.LOCAL_MANAGER_3, BootClasses.LOCAL_MANAGER_4})
 @Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class, PropagationConfiguration.class,
-    StepConfiguration.class})
+    StepConfiguration.class, AssentAutoConfiguration.DiagnosticsSelector.class})
 public class AssentAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean
@@ -78,14 +80,15 @@ public class AssentAutoConfiguration {
 
     @Bean
     static ForeignPools assentForeignPools(ListableBeanFactory beans, Environment environment) {
-        return new ForeignPools(beans, AssentProperties.bind(environment));
+        AssentProperties properties = AssentProperties.bind(environment);
+        return new ForeignPools(beans, properties.isStrict(), properties.outsideDatasources());
     }
 
     /** The guard looks it up, also while the context closes and creates no more beans. */
     @Bean
     @Lazy(false)
-    static HandlerWatch.Factory assentHandlerWatches(ForeignPools pools) {
-        return pools.unguardedWrites();
+    static GuardSupport assentGuardSupport(ListableBeanFactory beans) {
+        return new GuardSupport(beans);
     }
 
     /** An application that only uses the client keeps its own pool and transaction manager. */
@@ -96,6 +99,15 @@ public class AssentAutoConfiguration {
             return properties.datasourceResource() != null || !properties.propagation().services().isEmpty()
                     || !StepConfiguration.findUrl(context.getEnvironment()).isEmpty()
                     || !AssentProperties.bindDatabases(context.getEnvironment()).isEmpty();
+        }
+    }
+
+    /** No class of the diagnostics is loaded unless a setting asks for them. */
+    record DiagnosticsSelector(Environment environment) implements ImportSelector {
+        @Override
+        public String[] selectImports(AnnotationMetadata metadata) {
+            return AssentProperties.bind(environment).needsDiagnostics()
+                    ? new String[] {"assent.spring.diagnostics.DiagnosticsConfiguration"} : new String[0];
         }
     }
 
@@ -121,11 +133,6 @@ public class AssentAutoConfiguration {
         @Bean
         ForeignDataSourceCheck assentDataSourceCheck(ListableBeanFactory beans, Environment environment) {
             return new ForeignDataSourceCheck(beans, environment);
-        }
-
-        @Bean
-        static CacheUses assentCacheUses(Environment environment) {
-            return new CacheUses(AssentProperties.bind(environment).propagation().join());
         }
 
         @Bean

@@ -1,10 +1,10 @@
 package assent.spring;
 
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.Mappers;
+import assent.spring.internal.MethodObserver;
 import assent.spring.internal.joined.JoinedMethods;
 import assent.spring.internal.jpa.ChangedSessions;
 import assent.spring.internal.jpa.EntityManagers;
@@ -20,9 +20,9 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
 import java.lang.reflect.Field;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Objects;
-import java.util.concurrent.TimeUnit;
 import javax.transaction.xa.XAException;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 import org.springframework.beans.factory.BeanFactory;
@@ -48,35 +48,29 @@ import org.springframework.util.ReflectionUtils;
  * manager of open-in-view, and keeps the meaning of {@code readOnly} in a joined request.
  */
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
-    /** The resource of a read-only transaction in which a method without {@code readOnly} has taken part. */
-    private static final Object WRITING_METHOD = new Object();
     /** The resource of a joined request, a step or an effect that is the status of its latest outermost method. */
     private static final Object OUTERMOST_METHOD = new Object();
 
     private static final String LEFT = "the application has committed or suspended the JTA transaction within a transactional "
             + "method, so its work may have stayed, and later statements have committed by themselves. Leave that to Spring, and "
             + "use REQUIRES_NEW or NOT_SUPPORTED";
-    private static final String LEFT_OPEN = "a joined request, step or effect has called getTransaction() and neither commit() "
-            + "nor rollback(), but that work commits with it. End that transaction on every path, or use a TransactionTemplate";
     private static final Field SUSPENDED_RESOURCES =
             SpringInternals.findField(DefaultTransactionStatus.class.getName(), "suspendedResources", Object.class);
     private static final Field NEW_SYNCHRONIZATION =
             SpringInternals.findField(DefaultTransactionStatus.class.getName(), "newSynchronization", boolean.class);
 
     private final transient AssentJta jta;
-    private transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY, null);
     /** The outermost transaction that the thread is ending. JTA no longer has it while its listeners run. */
     private final transient ThreadLocal<Ending> ending = new ThreadLocal<>();
+    /** In seconds, the longest of the thread's suspended transactions if that exceeds the default. Inner ones inherit it. */
+    private final transient ThreadLocal<Integer> suspendedTimeout =
+            ThreadLocal.withInitial(() -> TransactionDefinition.TIMEOUT_DEFAULT);
     private transient ListableBeanFactory beans;
 
-    private record Suspended(Object transaction, Runnable restoreViews) {
+    private record Suspended(Object transaction, Runnable restoreViews, int outerTimeout) {
     }
 
     private record Ending(Object transaction, Views views) {
-    }
-
-    /** Of an outermost method, which would have begun a transaction without the library's. {@code method} may be null. */
-    private record Deadline(TransactionStatus status, String method, long nanoTime) {
     }
 
     private record Restoration(Runnable restoreViews) implements TransactionSynchronization {
@@ -93,9 +87,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         private Transaction begun;
         /** Null unless it has begun within a guard on another pool. */
         private ForeignScope foreign;
-        /** Null unless it begins within the transaction of another manager, and does not ask for a new one. */
-        private UncoveredWrite enclosing;
         private Runnable restoreViews = () -> { };
+        private Runnable closeEntityManagers = () -> { };
 
         Scope(UserTransaction transaction) {
             super(transaction);
@@ -115,23 +108,19 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     @Override
     public void setBeanFactory(BeanFactory factory) {
         beans = factory instanceof ListableBeanFactory listable ? listable : null;
-        monitors = new MonitorCheck(MonitorCheck.LIBRARY, factory);
     }
 
     /** Every transactional method passes here, also one whose entities are written only at the commit. */
     @Override
     protected Object doGetTransaction() {
         jta.checkCaller();
-        jta.framework().workerWrites().noteTransaction();
         JoinedSynchronizations.dropEndedResources();
         return super.doGetTransaction();
     }
 
     @Override
     protected JtaTransactionObject doGetJtaTransaction(UserTransaction transaction) {
-        Scope scope = new Scope(transaction);
-        scope.enclosing = jta.isActive() || ForeignScope.hasTransaction() ? null : UncoveredWrite.find(jta);
-        return scope;
+        return new Scope(transaction);
     }
 
     /** Without the library's transaction around it, an outermost {@code NESTED} method would be like a {@code REQUIRED} one. */
@@ -139,7 +128,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     protected void doBegin(Object transaction, TransactionDefinition definition) {
         if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRES_NEW && ending.get() != null
                 && transaction instanceof Scope scope) {
-            scope.restoreViews = ending.get().views.hideAndWatch();
+            scope.restoreViews = ending.get().views.hide();
             try {
                 super.doBegin(transaction, definition);
             } catch (RuntimeException | Error e) {
@@ -200,6 +189,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             if (scope.foreign != null) {
                 scope.foreign.close();
             }
+            scope.closeEntityManagers.run();
             scope.restoreViews.run();
         }
     }
@@ -216,7 +206,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (participation == null) {
             noteEnding(status);
             if (hasLeftTransaction(status)) {
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, LEFT);
+                Warnings.JTA.logOnce("A transaction was rolled back, but {0}", LEFT);
             }
             super.doRollback(status);
         } else if (!participation.isCompleted()) {
@@ -229,18 +219,17 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             throws NotSupportedException, SystemException {
         ChangedSessions changed = BootClasses.HAS_HIBERNATE && !definition.isReadOnly() && !jta.isStrict()
                 ? ChangedSessions.find() : null;
+        int timeout = determineTimeout(definition) != TransactionDefinition.TIMEOUT_DEFAULT ? determineTimeout(definition)
+                : suspendedTimeout.get();
         try {
-            super.doJtaBegin(transaction, definition);
+            super.doJtaBegin(transaction, withTimeout(definition, timeout));
         } finally {
-            if (determineTimeout(definition) != TransactionDefinition.TIMEOUT_DEFAULT) {
-                jta.setTransactionTimeout(0); // JTA would apply it to the thread's inner and later transactions too
+            if (timeout != TransactionDefinition.TIMEOUT_DEFAULT) {
+                jta.setTransactionTimeout(0); // JTA would apply it to the thread's later transactions too
             }
         }
         if (transaction instanceof Scope scope) {
             scope.begun = jta.getTransaction();
-            if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRES_NEW) {
-                scope.enclosing = null;
-            }
         }
         if (changed != null) {
             jta.putResource(ChangedSessions.class, changed);
@@ -250,18 +239,34 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
     }
 
+    private static TransactionDefinition withTimeout(TransactionDefinition definition, int seconds) {
+        DefaultTransactionDefinition copy = new DefaultTransactionDefinition(definition);
+        copy.setTimeout(seconds);
+        return copy;
+    }
+
     /** Spring suspends the entity manager of open-in-view only if it has joined it, which it has not in a joined request. */
     @Override
     protected Object doSuspend(Object transaction) {
+        int outer = suspendedTimeout.get();
+        Duration own = jta.isActive() ? jta.activeTransaction().completion.timeout() : Duration.ZERO;
+        Suspended suspended;
         if (BootClasses.HAS_JPA && !jta.isJoined()) {
-            return new Suspended(super.doSuspend(transaction), Views.find().hide());
+            suspended = new Suspended(super.doSuspend(transaction), Views.find().hide(), outer);
+        } else {
+            Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
+            suspended = new Suspended(super.doSuspend(transaction),
+                    () -> views.forEach(TransactionSynchronizationManager::bindResource), outer);
         }
-        Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
-        return new Suspended(super.doSuspend(transaction), () -> views.forEach(TransactionSynchronizationManager::bindResource));
+        if (own.compareTo(jta.defaultTimeout()) > 0) {
+            suspendedTimeout.set(Math.max(outer, (int) own.toSeconds()));
+        }
+        return suspended;
     }
 
     @Override
     protected void doResume(Object transaction, Object suspended) {
+        suspendedTimeout.set(((Suspended) suspended).outerTimeout);
         ((Suspended) suspended).restoreViews.run();
         super.doResume(transaction, ((Suspended) suspended).transaction);
     }
@@ -274,7 +279,6 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (status.hasTransaction() && definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setJoinedIsolation(definition.getIsolationLevel());
-            jta.checkIsolation(definition.getName(), definition.getIsolationLevel());
         }
         boolean suspends = definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
         boolean hidesViews = suspends && ending.get() != null && !ending.get().views.holders().isEmpty();
@@ -290,34 +294,19 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         } else if (status.isNewSynchronization() && status.isNewTransaction() && status.getTransaction() instanceof Scope scope) {
             scope.foreign = ForeignScope.openMethod(jta, definition, true);
         }
-        if (beans != null && status.hasTransaction() && status.isNewSynchronization()) {
-            TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(jta.doubtPolicy(), beans));
-            TransactionSynchronizationManager.registerSynchronization(new FirstFailure(jta));
-        }
         if (hidesViews && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));
         }
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
             if (!status.isNewTransaction() && isOutsideMethods()) {
-                noteOutermostMethod(status);
-                if (determineTimeout(definition) > 0) {
-                    jta.putResource(Deadline.class, new Deadline(status, definition.getName(),
-                            System.nanoTime() + TimeUnit.SECONDS.toNanos(determineTimeout(definition))));
-                }
-                if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
-                    jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "without "
-                            + "globalRollbackOnParticipationFailure, the writes of a failed method commit with a joined request, "
-                            + "step or effect that catches its exception. Let that exception pass");
-                }
+                jta.putResource(OUTERMOST_METHOD, status);
+                MethodObserver.find(jta).noteOutermostMethod(status, definition.getName(), determineTimeout(definition),
+                        isGlobalRollbackOnParticipationFailure());
             }
         }
-        if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly() && jta.isLibraryTransaction()) {
-            monitors.check(jta, definition.getName());
-        }
-        if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly()
-                && TransactionSynchronizationManager.isCurrentTransactionReadOnly() && jta.isActive()) {
-            jta.putResource(WRITING_METHOD, true);
+        if (status.hasTransaction()) {
+            MethodObserver.find(jta).noteMethod(status, definition);
         }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).enter(status, definition);
@@ -326,34 +315,15 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
     }
 
-    private void noteOutermostMethod(DefaultTransactionStatus status) {
-        if (!status.isReadOnly()) {
-            jta.checkAtCommit(() -> {
-                if (!status.isCompleted()) {
-                    jta.doubtPolicy().doubtCommit(DoubtfulWork.REFUSED_COMMITS, LEFT_OPEN);
-                }
-            });
-        }
-        jta.putResource(OUTERMOST_METHOD, status);
-    }
-
     @Override
     protected void prepareForCommit(DefaultTransactionStatus status) {
         if (findParticipation(status) != null) {
             return;
         }
+        MethodObserver.find(jta).prepareCommit(status);
         if (status.isNewTransaction()) {
             Mappers.evictLater(false);
-            if (status.getTransaction() instanceof Scope scope && scope.enclosing != null && jta.isActive()
-                    && !jta.getRollbackOnly() && hasWork(status)) {
-                scope.enclosing.noteCommit();
-            }
-        } else if (jta.isActive() && jta.getResource(Deadline.class) instanceof Deadline deadline && deadline.status == status) {
-            checkDeadline(deadline);
         }
-        boolean isOutermost = jta.isActive() && jta.getResource(OUTERMOST_METHOD) == status;
-        String keeper = isOutermost ? SpringInternals.findMethodThatKeepsWork() : null;
-        watchKeptWork(status, keeper);
         if (isInJoinedRequest(status)) {
             boolean wasMarked = jta.getRollbackOnly();
             try {
@@ -364,70 +334,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 }
                 throw e;
             }
-            if (isOutermost && keeper == null && !status.isReadOnly() && !jta.getRollbackOnly() && jta.hasChangedRows()) {
-                JoinedSynchronizations.noteCommittedWrite();
-            } else if (isOutermost && !status.isReadOnly() && wasMarked) {
-                JoinedSynchronizations.noteUnflushedMethod();
-            }
-        } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
-                && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
-                && ChangedSessions.hasUnflushedChanges()) {
-            reportDroppedChanges(jta, TransactionSynchronizationManager.getCurrentTransactionName());
-        } else if (status.isNewTransaction() && jta.isActive() && !jta.getRollbackOnly()) {
-            checkException(status, SpringInternals.findFailedMethod());
+        } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isNewSynchronization()
+                && status.getTransaction() instanceof Scope scope && SpringInternals.countCallbacks() > 0) {
+            scope.closeEntityManagers = HibernateInternals.keepOpen();
         }
-    }
-
-    /** Seata, for one, rolls back after any exception. {@code method} is null if none has failed. */
-    private void checkException(DefaultTransactionStatus status, String method) {
-        if (method != null && hasWork(status)) {
-            jta.reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has thrown a checked exception, after which Spring "
-                    + "commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
-        }
-    }
-
-    private boolean hasWork(DefaultTransactionStatus status) {
-        return jta.hasEffects() || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges();
-    }
-
-    /** The callback of a step is not refused, because it would then never finish. */
-    private void checkDeadline(Deadline deadline) {
-        if (System.nanoTime() - deadline.nanoTime > 0 && !jta.getRollbackOnly()) {
-            String reason = Objects.requireNonNullElse(deadline.method, "a transactional method") + " has exceeded its timeout, "
-                    + "which does not apply within a joined request or a step. Set the timeout in its caller";
-            if (jta.isJoined() && !jta.isInStep()) {
-                jta.reportListedDoubt(DoubtfulWork.TIMEOUTS, reason);
-            } else {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.TIMEOUTS, reason);
-            }
-        }
-    }
-
-    /** {@code method} is null unless it has failed, and asks for a commit by {@code noRollbackFor}. */
-    private void watchKeptWork(DefaultTransactionStatus status, String method) {
-        // The exception of a step's own method has already marked its transaction.
-        if (method != null && (jta.isInStep() || !jta.getRollbackOnly()) && hasWork(status)) {
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void afterCompletion(int outcome) {
-                    if (outcome == STATUS_ROLLED_BACK) {
-                        reportLostWork(jta.doubtPolicy(), method);
-                    }
-                }
-            });
-        }
-    }
-
-    static void reportLostWork(DoubtPolicy doubts, String method) {
-        doubts.warn(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has noRollbackFor, but its work rolls "
-                + "back with the joined request, step or effect that has failed. " + DoubtPolicy.KEEP_WRITE);
-    }
-
-    /** An entity may have been changed only for display. {@code method} may be null. */
-    public static void reportDroppedChanges(AssentJta jta, String method) {
-        jta.reportDoubt(DoubtfulWork.READ_ONLY, (method == null ? "a transaction" : method) + " is readOnly, so the changes of "
-                + "its entities are dropped, while its SQL, steps and requests commit. Remove readOnly, or detach an entity "
-                + "before changing it for display");
     }
 
     /**
@@ -492,7 +402,6 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             if (changed != null) {
                 TransactionSynchronizationManager.registerSynchronization(changed);
             }
-            TransactionSynchronizationManager.registerSynchronization(new BoundSessions(jta));
             EntityManagers.joinBound(changed);
         } catch (RuntimeException e) {
             logger.error("Cannot join an entity manager, so the transaction can only roll back", e);

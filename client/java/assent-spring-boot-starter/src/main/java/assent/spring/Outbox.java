@@ -5,27 +5,21 @@ import assent.client.OutboxWriter;
 import assent.client.Payload;
 import assent.client.Step;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
 import assent.jta.OpenManagers;
-import assent.jta.internal.DoubtPolicy;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.jpa.EntityManagers;
 import assent.spring.internal.outbox.OutboxCommits;
 import assent.spring.internal.outbox.OutboxEntityManagers;
 import assent.spring.internal.outbox.OutboxJson;
-import assent.spring.internal.pools.LocalScope;
-import assent.spring.web.SpringInternals;
+import assent.spring.internal.outbox.OutboxObserver;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
-import java.nio.ByteBuffer;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.Map;
-import java.util.Set;
 import java.util.function.Function;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -35,13 +29,9 @@ import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.ConnectionProxy;
-import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.IllegalTransactionStateException;
-import org.springframework.transaction.TransactionDefinition;
-import org.springframework.transaction.jta.JtaTransactionManager;
-import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
@@ -56,28 +46,19 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final boolean HAS_LISTENERS =
             ClassUtils.isPresent("org.springframework.transaction.TransactionExecutionListener", Outbox.class.getClassLoader());
-    private static final TransactionDefinition MANDATORY =
-            new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_MANDATORY);
 
     private final OutboxWriter writer;
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
-    private final DoubtPolicy doubts = new DoubtPolicy(LOG);
-    private final PayloadCheck payloads = new PayloadCheck(doubts);
+    private volatile OutboxObserver observer = OutboxObserver.NONE;
     /** The hooks of the transactions within which another has begun, by their connection holder if it is still bound. */
     private final ThreadLocal<Map<Object, Hooks>> suspended = ThreadLocal.withInitial(IdentityHashMap::new);
     private volatile ApplicationContext context;
-    /** Of another vendor, which enlists connections by itself. */
-    private volatile boolean hasJtaManager;
-    private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
-
-    /** The values of {@code assent.outbox-unlocked}; see {@link OutboxLocks}. */
-    public enum Unlocked { WARN, FAIL, ALLOW }
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {
-        this.writer = new OutboxWriter(client, resource, payload -> payloads.check(payload, json.obtain().apply(payload)));
+        this.writer = new OutboxWriter(client, resource, this::writePayload);
         this.dataSource = dataSource instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : dataSource;
         this.jdbc = new JdbcTemplate(this.dataSource);
     }
@@ -86,17 +67,14 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     @Override
     public void setApplicationContext(ApplicationContext applicationContext) {
         context = applicationContext;
-        AssentProperties properties = AssentProperties.bind(applicationContext.getEnvironment());
-        properties.configure(doubts, applicationContext);
-        unlocked = properties.outboxUnlocked();
-        json = SingletonSupplier.of(() -> OutboxJson.create(applicationContext));
+        OutboxJson.Choice choice = AssentProperties.bind(applicationContext.getEnvironment()).outboxJson();
+        observer = applicationContext.getBeanProvider(OutboxObserver.class).getIfUnique(() -> OutboxObserver.NONE);
+        json = SingletonSupplier.of(() -> OutboxJson.create(applicationContext, choice));
     }
 
     @Override
     public void afterSingletonsInstantiated() {
         json.obtain();
-        hasJtaManager = context != null && context.getBeanNamesForType(JtaTransactionManager.class, false, false).length
-                > context.getBeanNamesForType(AssentTransactionManager.class, false, false).length;
         if (HAS_LISTENERS && context != null) {
             OutboxCommits.watch(context);
         }
@@ -125,25 +103,15 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         checkTransaction(jta);
         Hooks hooks = findHooks();
         String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, step));
-        hooks.watchLocks(key, jta);
-        checkOrder(hooks, key);
+        hooks.lastCheck = hooks.sender.noteMessage(key);
         hooks.scheduleLastStep(jta);
-        if (jta != null) {
-            jta.noteMessage();
-        }
         return xid;
     }
 
-    /** A transaction within another one commits first, as a step does. */
-    private void checkOrder(Hooks hooks, Object key) {
-        Object name = key instanceof byte[] bytes ? ByteBuffer.wrap(bytes.clone()) : String.valueOf(key);
-        if (key != null && hooks.keys.add(name)
-                && suspended.get().values().stream().anyMatch(outer -> outer != hooks && !outer.completing
-                        && outer.keys.contains(name))) {
-            doubts.doubtCommit(DoubtfulWork.SEPARATE_WRITES, "a step or new transaction sends a message "
-                    + "with a key that its caller has used. It commits first, so its message overtakes the caller's. Send both "
-                    + "in steps, or both in the caller");
-        }
+    private String writePayload(Object payload) {
+        String text = json.obtain().apply(payload);
+        observer.checkPayload(payload, text);
+        return text;
     }
 
     /** The connection as the transaction has it, without the proxy of {@code JdbcTemplate}. */
@@ -182,51 +150,13 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 return hooks;
             }
         }
-        if (OpenManagers.findOwner(dataSource) == null && lacksManager()) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent on a connection that no "
-                    + "transaction manager commits, so it is lost. Send it in a transaction of the outbox's data source");
-        } else if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
-            doubts.doubtCommit(DoubtfulWork.SEPARATE_WRITES, "a message is sent while another data source "
-                    + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
-        }
         Hooks enclosing = suspended.get().get(TransactionSynchronizationManager.getResource(dataSource));
         if (enclosing != null && !enclosing.completing) { // one batch keeps the order of a transaction's sends
             return enclosing;
         }
-        LocalScope.find().watchCommit(doubts, "a transaction with a message", false);
         Hooks hooks = new Hooks();
         TransactionSynchronizationManager.registerSynchronization(hooks);
         return hooks;
-    }
-
-    /** The connection has only joined another manager's synchronization, and its pool has no auto-commit. */
-    private boolean lacksManager() {
-        if (!(TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder)
-                || !holder.isSynchronizedWithTransaction() || hasJtaManager) {
-            return false;
-        }
-        try { // the holder does not reveal whether it has a transaction, and joining one changes nothing
-            new DataSourceTransactionManager(dataSource).getTransaction(MANDATORY);
-            return false;
-        } catch (IllegalTransactionStateException e) {
-            return isInLocalTransaction();
-        }
-    }
-
-    /** A data source that has only joined the synchronization keeps its auto-commit. */
-    private boolean hasOtherTransaction() {
-        Object own = TransactionSynchronizationManager.getResource(dataSource);
-        try {
-            for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
-                if (resource != own && resource instanceof ConnectionHolder holder && holder.getConnectionHandle() != null
-                        && !holder.getConnection().getAutoCommit() && !holder.getConnection().isReadOnly()) {
-                    return true;
-                }
-            }
-        } catch (SQLException e) { // its own transaction reports that
-            LOG.log(Level.DEBUG, "Cannot examine another connection", e);
-        }
-        return false;
     }
 
     /**
@@ -239,8 +169,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         private boolean isLate = HAS_LISTENERS && OutboxCommits.hasEnded(dataSource);
         /** Whether its first send is known to precede the commit of its connection. */
         private final boolean isInTime = HAS_LISTENERS && OutboxCommits.isOpen(dataSource);
-        private final Set<Object> keys = new HashSet<>();
-        private OutboxLocks locks;
+        private final OutboxObserver.Sender sender = observer.watchTransaction(dataSource, OpenManagers.findOwner(dataSource));
+        /** That of the diagnostics, or null. */
+        private Runnable lastCheck;
         private boolean scheduled;
         /** Whether the JDBC manager's listener stamps the rows. */
         private boolean defersStamp;
@@ -261,15 +192,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             suspended.get().values().remove(this);
         }
 
-        void watchLocks(Object key, AssentJta jta) {
-            if (key != null && unlocked != Unlocked.ALLOW && BootClasses.HAS_JPA && BootClasses.HAS_HIBERNATE) {
-                locks = locks != null ? locks : new OutboxLocks(unlocked, jta);
-                locks.addKey(key);
-            }
-        }
-
         void scheduleLastStep(AssentJta jta) {
-            if (scheduled || !batch.needsStamp() && !batch.needsRequeue() && locks == null) {
+            if (scheduled || !batch.needsStamp() && !batch.needsRequeue() && lastCheck == null) {
                 return;
             }
             if (jta != null && jta.getStatus() == Status.STATUS_ACTIVE) { // behind the synchronizations that exist by then
@@ -290,8 +214,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         private void runLastStep() {
             scheduled = false;
-            if (locks != null) {
-                locks.check();
+            if (lastCheck != null) {
+                lastCheck.run();
             }
             stampRows();
             batch.requeueMessages();
@@ -308,16 +232,6 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         @Override
         public void beforeCommit(boolean readOnly) {
-            String failed = SpringInternals.findFailedMethod();
-            if (failed != null) {
-                doubts.report(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.IF_LISTED, failed + " has thrown a checked "
-                        + "exception, but Spring commits its messages. Add rollbackFor or noRollbackFor to its @Transactional");
-            }
-            LocalScope.find().checkErrors(doubts, "a transaction with a message");
-            LocalScope.find().checkIncrements(doubts);
-            if (locks != null) {
-                locks.collectEntries();
-            }
             if (!scheduled && (batch.needsStamp() || batch.needsRequeue())) {
                 TransactionSynchronizationUtils.triggerFlush(); // pending changes take their locks
                 if (BootClasses.HAS_JPA) {
@@ -331,7 +245,6 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         @Override
         public void beforeCompletion() {
             completing = true;
-            LocalScope.find().checkMarker(doubts, "a transaction with a message");
             try {
                 if (!scheduled && !defersStamp) {
                     stampRows();
@@ -356,35 +269,26 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         @Override
         public void afterCompletion(int status) {
-            if (status == STATUS_COMMITTED && !completing && OpenManagers.findOwner(dataSource) == null) {
-                if (!isInTime && commitLateRows()) {
-                    doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent after a commit, so "
-                            + "it commits separately, with whatever else is open on its connection. Send it before the commit");
-                }
-            } else if (isLate) {
-                doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a method has failed after it joined a "
-                        + "transaction that had ended, so its messages may be delivered. Give a listener REQUIRES_NEW");
+            if (status == STATUS_COMMITTED && !completing && !isInTime && OpenManagers.findOwner(dataSource) == null) {
+                commitLateRows();
             }
             batch.afterCompletion();
         }
 
         /**
-         * The first send came during or after the commit. Without a listener, the second case cannot be refused. Returns whether
-         * it has committed.
+         * The first send came during or after the commit. Without a listener, the second case cannot be refused.
          */
-        private boolean commitLateRows() {
+        private void commitLateRows() {
             if (TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder
                     && holder.getConnectionHandle() instanceof SimpleConnectionHandle) {
                 try {
                     if (!holder.getConnection().getAutoCommit()) {
                         holder.getConnection().commit();
-                        return true;
                     }
                 } catch (SQLException e) {
                     LOG.log(Level.ERROR, "A message that was sent after its transaction's commit is lost", e);
                 }
             }
-            return false;
         }
     }
 

@@ -5,7 +5,7 @@ import assent.jta.OpenManagers;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.jpa.RoutedEntities;
-import assent.spring.internal.pools.ForeignPools;
+import assent.spring.internal.pools.GuardSupport;
 import assent.spring.internal.pools.SpringFramework;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
@@ -51,12 +51,9 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
         jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
-                properties.refusesAllDoubts(), beans.getBean(CacheUses.class).startWatching(jta, beans),
-                new MonitorCheck(MonitorCheck.CALLERS, beans), beans.getBean(ForeignPools.class).workerWrites()));
-        properties.configure(jta.doubtPolicy(), beans);
+                properties.refusesAllDoubts()));
         if (BootClasses.HAS_HIBERNATE) {
-            beans.getBean(ForeignPools.class).unguardedWrites().foreignUnits =
-                    RoutedEntities.install(jta, beans, properties.stickyRouting());
+            beans.getBean(GuardSupport.class).foreignUnits = RoutedEntities.install(jta, beans, properties.stickyRouting());
         }
     }
 

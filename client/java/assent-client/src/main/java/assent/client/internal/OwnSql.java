@@ -6,9 +6,7 @@ import java.sql.SQLException;
 public enum OwnSql {
     /** The guard's statements, which are no work of the application. Each is prepared and run at once with {@code execute()}. */
     GUARD,
-    /** The insert of a message on PostgreSQL, which draws from a sequence. */
-    SEND,
-    /** The others. Their writes, and that insert, count as the application's. */
+    /** The others. Their writescount as the application's. */
     OTHER;
 
     private static final ThreadLocal<OwnSql> RUNNING = new ThreadLocal<>();

@@ -12,7 +12,7 @@ public final class Replays {
     /** {@code url} is that of a connection's metadata, and may be null. */
     public static void check(String url) {
         if (url != null && OPTION.matcher(url).find()) {
-            Warnings.CLIENT.reportMistake("a connection has the option transactionReplay, so after its loss the driver may run a "
+            Warnings.CLIENT.logOnce("A connection has the option transactionReplay, so after its loss the driver may run a "
                     + "committed branch or a guarded call again. Remove that option");
         }
     }

@@ -15,17 +15,14 @@ public enum Warnings {
         log = System.getLogger(logger);
     }
 
+    public void warn(String format, Object... values) {
+        log.log(Level.WARNING, format, values);
+    }
+
     /** Once for each format, whatever its values are. */
     public void logOnce(String format, Object... values) {
         if (logged.add(format)) {
-            log.log(Level.WARNING, format, values);
-        }
-    }
-
-    /** Once for each text. */
-    public void reportMistake(String mistake) {
-        if (logged.add(mistake)) {
-            log.log(Level.WARNING, "This may be a mistake: {0}", mistake);
+            warn(format, values);
         }
     }
 }

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.engine.TransactionEngine;
 import jakarta.transaction.Synchronization;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Method;
@@ -32,7 +33,7 @@ final class LocalSession implements SessionEventListener {
             "save", "update", "save-update");
     private static final ThreadLocal<Map<Session, LocalSession>> OPEN = ThreadLocal.withInitial(WeakHashMap::new);
     /** For the sessions that are older than the transaction, as that of open-in-view. */
-    private static final Consumer<AssentJta> AT_BEGIN = jta -> List.copyOf(OPEN.get().values()).forEach(each -> {
+    private static final Consumer<TransactionEngine> AT_BEGIN = jta -> List.copyOf(OPEN.get().values()).forEach(each -> {
         if (each.jta == jta) {
             each.watchOlder();
         }

@@ -21,10 +21,6 @@ public interface Framework {
         return false;
     }
 
-    default WorkerWrites workerWrites() {
-        return WorkerWrites.UNDECLARED;
-    }
-
     /** The rule for a statement of this thread that runs outside any branch, in auto-commit mode; or null if it may write. */
     default WriteRule findAutoCommitRule() {
         return null;
@@ -32,20 +28,6 @@ public interface Framework {
 
     /** A joined request has changed rows. Without joining, no cache of its thread would outlive that. */
     default void noteJoinedWrite() {
-    }
-
-    /** A request of this thread has voted with writes, which commit with the thread's transaction. */
-    default void noteRemoteWrite() {
-    }
-
-    /** Within a commit: whether the framework runs the transaction, but has not opened this session of Hibernate. */
-    default boolean isApplicationSession(Object session) {
-        return false;
-    }
-
-    /** Whether the application has caches that know nothing of transactions, and whose use is not reported. */
-    default boolean hasCache() {
-        return false;
     }
 
     /** This thread has no JTA transaction, and sends a request that may change data to a listed service. Throws to refuse. */

@@ -6,9 +6,9 @@ import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.ResultSet;
 import java.util.Arrays;
-import java.util.Locale;
+import java.util.List;
 import java.util.function.Predicate;
-import java.util.regex.Matcher;
+import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
 
 /** Not part of the API. What the wrappers of connections and statements share. */
@@ -19,10 +19,7 @@ public final class Jdbc {
     public static final Pattern TARGET = Pattern.compile(LEADING
             + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:(?:ignore|low_priority|only)\\s+)*"
             + "(?:\\S+\\.)?[`\"]?(\\w+)");
-    private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
-    private static final Pattern CALL = Pattern.compile("\\W*+call\\b");
-    private static final Pattern WRITE_WORD = Pattern.compile("\\b(?:insert|replace|merge|update|delete)\\b");
-    private static final Pattern RETURN_WORD = Pattern.compile("\\b(?:returning|output)\\b");
+    private static final Pattern WORD = Pattern.compile("[\\p{L}\\d_$]+");
 
     private Jdbc() {
     }
@@ -51,20 +48,11 @@ public final class Jdbc {
 
     /** An estimate before an {@code execute} method runs. {@code sql} is null if it is unknown. */
     public static boolean isWrite(Method method, String sql) {
-        return !mayQuery(method) || startsWithWrite(sql) || writesAndReturns(sql);
-    }
-
-    /** Every query passes here, and a pattern is slow to search one. So it begins where {@code indexOf} has found its word. */
-    private static boolean writesAndReturns(String sql) {
-        String text = sql == null ? "" : sql.toLowerCase(Locale.ROOT);
-        int first = text.contains("output") ? 0 : text.indexOf("returning");
-        Matcher write = WRITE_WORD.matcher(text);
-        return CALL.matcher(text).lookingAt()
-                || first >= 0 && write.find() && RETURN_WORD.matcher(text).find(Math.max(first, write.end()));
+        return !mayQuery(method) || startsWithWrite(sql) || SqlText.of(sql).writesAndReturns;
     }
 
     public static boolean startsWithWrite(String sql) {
-        return sql != null && WRITES.matcher(sql).lookingAt();
+        return SqlText.of(sql).startsWithWrite;
     }
 
     /** The SQL that an {@code execute} method runs, or null if it is unknown. */
@@ -78,8 +66,13 @@ public final class Jdbc {
      */
     public static boolean seemsToWrite(String sql, Object result) {
         boolean hasRows = result instanceof ResultSet || Boolean.TRUE.equals(result);
-        return hasRows ? writesAndReturns(sql)
+        return hasRows ? SqlText.of(sql).writesAndReturns
                 : result instanceof int[] counts ? Arrays.stream(counts).anyMatch(count -> count != 0)
                 : !(result instanceof Number count && count.longValue() == 0);
+    }
+
+    /** The names of tables are among them. */
+    public static List<String> listWords(String sql) {
+        return sql == null ? List.of() : WORD.matcher(sql).results().map(MatchResult::group).toList();
     }
 }

@@ -23,8 +23,4 @@ public interface WriteRule {
     /** A statement has run. {@code result} is its count of rows if it has one, and null after an error. */
     default void noteResult(String sql, Object result) {
     }
-
-    /** A query has run that may have written through a function. */
-    default void noteUncheckedQuery() {
-    }
 }

@@ -1,33 +1,36 @@
 package assent.spring.internal;
 
-import assent.spring.internal.boot.AssentProperties;
 import javax.sql.DataSource;
 import org.springframework.boot.jdbc.DatabaseDriver;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 
 /** Not part of the API. Spring Boot reads these getters to give Flyway or Liquibase a data source with its own user. */
 public final class DescribedDataSource extends DelegatingDataSource {
-    private final AssentProperties.Database database;
+    private final String url;
+    private final String username;
+    private final String password;
 
-    public DescribedDataSource(DataSource pool, AssentProperties.Database database) {
+    public DescribedDataSource(DataSource pool, String url, String username, String password) {
         super(pool);
-        this.database = database;
+        this.url = url;
+        this.username = username;
+        this.password = password;
     }
 
     public String getUrl() {
-        return database.url();
+        return url;
     }
 
     /** Spring Boot 3.1 does not derive it from the URL. */
     public String getDriverClassName() {
-        return DatabaseDriver.fromJdbcUrl(database.url()).getDriverClassName();
+        return DatabaseDriver.fromJdbcUrl(url).getDriverClassName();
     }
 
     public String getUsername() {
-        return database.username();
+        return username;
     }
 
     public String getPassword() {
-        return database.password();
+        return password;
     }
 }

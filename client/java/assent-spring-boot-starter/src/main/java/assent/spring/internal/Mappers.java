@@ -41,6 +41,10 @@ public final class Mappers {
         return evictLater(true);
     }
 
+    public static boolean hasSession() {
+        return !listSessions().isEmpty();
+    }
+
     /** Does what the end of their transaction would do. */
     public static void renew() {
         for (Object session : listSessions()) {

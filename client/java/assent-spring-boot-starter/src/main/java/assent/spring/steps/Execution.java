@@ -10,7 +10,7 @@ import org.aopalliance.intercept.MethodInvocation;
  * One call of a step or callback, as seen next to the method. The guard row says that the method has run once with the stored
  * arguments, so no aspect between the two may skip it, repeat it, change them or hide its exception.
  */
-final class Execution implements MethodInterceptor {
+public final class Execution implements MethodInterceptor {
     private final AssentJta jta;
     private final Method method;
     private final Object[] arguments;

@@ -1,7 +1,6 @@
 package assent.spring.steps;
 
 import assent.client.AssentException;
-import assent.jta.DoubtfulWork;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -11,25 +10,15 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * The lost updates of one call of a step or callback. Those run concurrently, and callbacks run outside the locks of their
- * callers. A callback is repeated with the rows locked from the start. A step cannot be repeated, so it causes a warning.
+ * The lost updates of one call of a callback. Callbacks run concurrently, and outside the locks of their callers, so one that
+ * would lose an update is repeated with the rows locked from the start.
  */
 final class Overwrites {
-    /** Null for a callback. */
-    private final Doubts.Call doubt;
     /** For each row by its entity name and id, what locks it in the thread's transaction. */
     private final Map<List<Object>, Runnable> locks = new HashMap<>();
     /** The entities that were loaded without a lock. A later lock does not refresh them. */
     final Set<Object> unlockedLoads = Collections.newSetFromMap(new IdentityHashMap<>(2));
     private boolean isStale;
-
-    Overwrites(Doubts.Call doubt) {
-        this.doubt = doubt;
-    }
-
-    boolean isCallback() {
-        return doubt == null;
-    }
 
     /** Whether the last attempt has failed in {@link #requireFresh}, or would have. */
     boolean isStale() {
@@ -48,14 +37,8 @@ final class Overwrites {
 
     /** An update is about to overwrite a change that has been made since the entity was loaded. */
     void recordLoss(String entity, Object id, Runnable lock) {
-        if (isCallback()) {
-            isStale = true;
-            locks.put(List.of(entity, id), lock);
-        } else {
-            doubt.warnUnlessRefused(DoubtfulWork.LOCKS, "it overwrites a " + entity + " that another transaction, or an update "
-                    + "query of its own, has changed since the step loaded it. Callbacks run outside the locks of their callers, "
-                    + "so load it in the step with LockModeType.PESSIMISTIC_WRITE, and refresh it after such a query");
-        }
+        isStale = true;
+        locks.put(List.of(entity, id), lock);
     }
 
     /** Call it after each flush. */

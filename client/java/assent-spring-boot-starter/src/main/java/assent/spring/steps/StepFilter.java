@@ -2,8 +2,6 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
-import assent.jta.DoubtfulWork;
-import assent.spring.web.CallbackRequests;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
@@ -81,11 +79,6 @@ final class StepFilter implements Filter, Ordered {
             return new Response(425, "an earlier call of this branch is still running");
         }
         try {
-            if (StepRunner.HAS_WEB) {
-                CallbackRequests.watchReads(() -> runner.jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a callback "
-                        + "of the step " + name + " reads the HTTP request, which is the cluster's and not that of its step. "
-                        + "Pass the value as an argument, or declare a StepContext bean"));
-            }
             Guard.Verdict verdict = callbacks.run(name, Call.of(request::getHeader), runner.json.parse(body));
             return verdict.isSuccess() ? new Response(200, "{\"step\":\"done\"}")
                     : new Response(409, "the guard of the step " + name + " refuses the call: " + verdict);

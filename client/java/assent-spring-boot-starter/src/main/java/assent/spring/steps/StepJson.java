@@ -7,7 +7,6 @@ import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
-import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.MapperFeature;
 import com.fasterxml.jackson.databind.Module;
@@ -29,23 +28,21 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import org.springframework.util.ClassUtils;
 
 /** The arguments and results of steps as JSON. A value that a callback would not get back as it is causes an exception. */
-final class StepJson {
-    /** A larger result leaves no space for the records of {@link ReplacedValues}. */
+public final class StepJson {
+    /** A larger result leaves no space for the records of the diagnostics. */
     private static final int RESULT_BYTES_MAX = 60_000;
 
-    /** Gets a loss that a callback may not mind. */
-    private final BiConsumer<StepMethod, String> reporter;
+    private final StepObserver observer;
     private final JsonMapper mapper;
     private final HiddenSets hiddenSets;
 
     /** The application's own mapper is not used, because its settings serve its API and may change with that. */
-    StepJson(List<Module> modules, BiConsumer<StepMethod, String> reporter) {
-        this.reporter = reporter;
+    StepJson(List<Module> modules, StepObserver observer) {
+        this.observer = observer;
         mapper = JsonMapper.builder().findAndAddModules().addModule(new Timestamps())
                 .addModule(new SimpleModule("ordered sets").addAbstractTypeMapping(Set.class, LinkedHashSet.class))
                 .addModules(modules)
@@ -69,31 +66,8 @@ final class StepJson {
         return mapper.readTree(text);
     }
 
-    /** Call it before a callback, with the values that it is to get. {@code result} is null if it gets none. */
-    void checkAddedFields(StepMethod step, Object[] values, JsonNode arguments, JsonNode result) {
-        for (int i = 0; i < step.parameterKeys.size(); i++) {
-            String key = step.parameterKeys.get(i);
-            checkAddedFields(step, "argument " + key, step.parameterTypes.get(i), values[i], arguments.get(key));
-        }
-        if (result != null) {
-            checkAddedFields(step, "result", step.resultType, values[step.parameterKeys.size()], result.get("value"));
-        }
-    }
-
-    private void checkAddedFields(StepMethod step, String what, Type type, Object value, JsonNode stored) {
-        List<String> fields;
-        try {
-            fields = !stored.isContainerNode() ? List.of()
-                    : AddedFields.list(stored, parse(mapper.writerFor(mapper.constructType(type)).writeValueAsBytes(value)));
-        } catch (IOException e) { // the callback may not need what has failed, such as the getter of an added field
-            fields = e instanceof JsonMappingException failure && !failure.getPath().isEmpty()
-                    ? List.of(String.valueOf(failure.getPath().get(failure.getPath().size() - 1).getFieldName())) : List.of();
-        }
-        if (!fields.isEmpty()) {
-            reporter.accept(step, "the stored " + what + " of the step " + step.name + " lacks "
-                    + "the field " + String.join(", ", fields) + ", so a callback gets its initial value, such as 0 or null. "
-                    + "Unless that suits the calls of the earlier release, check the rows of their transactions");
-        }
+    public JsonNode writeTree(Type type, Object value) throws IOException {
+        return parse(mapper.writerFor(mapper.constructType(type)).writeValueAsBytes(value));
     }
 
     /** Refuses the types of which no value could be read. */
@@ -124,7 +98,7 @@ final class StepJson {
         throw step.refuse(what + " is stored as JSON, from which no " + type.toCanonical() + " can be read: " + cause);
     }
 
-    /** Returns the beginning of a payload. {@code visitor} gets each of the application's objects among the arguments. */
+    /** Returns the beginning of a payload. {@code visitor} gets each part of the arguments. */
     ObjectNode encodeArguments(StepMethod step, Object[] arguments, Consumer<Object> visitor) {
         ObjectNode payload = createObject();
         ObjectNode encoded = payload.putObject("arguments");
@@ -144,7 +118,7 @@ final class StepJson {
                 continue;
             }
             String key = step.parameterKeys.get(i);
-            String difference = new Comparison(ignored -> { })
+            String difference = new Comparison((part, copy) -> { })
                     .findDifference(value, decode(step, "argument " + key, step.parameterTypes.get(i), stored.get(key)));
             if (difference != null) {
                 throw new IllegalStateException("the step " + step.name + " has changed its argument " + key
@@ -154,7 +128,7 @@ final class StepJson {
         }
     }
 
-    /** The cluster cannot tell a bare null from no result. {@code records} are those of {@link ReplacedValues}. */
+    /** The cluster cannot tell a bare null from no result. {@code records} are those of the diagnostics. */
     JsonNode encodeResult(StepMethod step, Object result, Map<String, String> records) {
         ObjectNode stored = createObject();
         if (step.keepsResult()) {
@@ -204,12 +178,9 @@ final class StepJson {
             throw new IllegalArgumentException("cannot write the " + what + " of the step " + step.name + " as JSON: "
                     + e.getMessage(), e);
         }
-        String difference = new Comparison(part -> {
-            if (!(part instanceof Comparison.Loss loss)) {
-                visitor.accept(part);
-            } else {
-                reporter.accept(step, "the " + what + " of the step " + step.name + " loses " + loss.explanation());
-            }
+        String difference = new Comparison((part, copy) -> {
+            visitor.accept(part);
+            observer.checkCopy(step, what, part, copy);
         }).findDifference(value, restore(step, what, type, encoded, pointers));
         if (difference != null) {
             throw new IllegalArgumentException("the " + what + " of the step " + step.name + " would not reach its callbacks "

@@ -38,24 +38,24 @@ public final class StepMethod {
             TransactionDefinition.PROPAGATION_SUPPORTS, TransactionDefinition.PROPAGATION_MANDATORY);
 
     final Class<?> type;
-    final Method method;
+    public final Method method;
     public final String name;
     final List<String> formerNames;
-    final boolean alwaysCompensates;
+    public final boolean alwaysCompensates;
     final boolean requiresTransaction;
     /** Empty for the primary one. */
     final String dataSource;
     /** The keys of the stored arguments: the parameters' names if they were compiled in, and otherwise their positions. */
-    final List<String> parameterKeys;
-    final List<Type> parameterTypes;
-    final Type resultType;
+    public final List<String> parameterKeys;
+    public final List<Type> parameterTypes;
+    public final Type resultType;
     final int isolation;
     /** Null for a saga step. */
-    final Callback confirm;
-    final Callback cancel;
+    public final Callback confirm;
+    public final Callback cancel;
 
     /** After the step's own parameters, it takes the result and then a {@link CurrentStep}, if these members say so. */
-    record Callback(Method method, boolean takesResult, boolean takesStep, int isolation) {
+    public record Callback(Method method, boolean takesResult, boolean takesStep, int isolation) {
     }
 
     StepMethod(Class<?> type, Method method) {
@@ -97,7 +97,7 @@ public final class StepMethod {
         }
     }
 
-    List<String> listNames() {
+    public List<String> listNames() {
         return Stream.concat(Stream.of(name), formerNames.stream()).toList();
     }
 

@@ -14,12 +14,9 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
-import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.Advisor;
-import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.framework.ProxyFactory;
@@ -30,17 +27,13 @@ import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfigurationPackages;
-import org.springframework.cache.annotation.Cacheable;
 import org.springframework.core.Ordered;
-import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.transaction.interceptor.TransactionInterceptor;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.function.SingletonSupplier;
 
 /** Finds the steps of all beans, and intercepts their calls. It refuses at the start what could bypass that. */
 final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSingleton, Ordered {
-    private static final String RUNS = StepPostProcessor.class.getName();
-
     private final ConfigurableListableBeanFactory beans;
     private final SingletonSupplier<StepRunner> runner;
     private final Map<Class<?>, Set<Method>> annotated = new ConcurrentHashMap<>();
@@ -119,27 +112,17 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
                     + "with that step, as those of Feign and of repositories do not. Declare the step in a class of your own");
         }
         if (methods.isEmpty()) {
-            warnOfInterface(bean, name);
             return bean;
         }
         Map<Method, BoundStep> declared = new HashMap<>();
         methods.forEach(method -> declared.put(method, register(new StepMethod(type, method), bean, name)));
         Object proxy = intercept(bean, type, declared);
         if (started) {
-            Warnings.SPRING.reportMistake("the bean '" + name + "' has steps, but is created after the start, so a new instance "
-                    + "cannot run their callbacks. Let its FactoryBean or @Lazy method declare the bean's class");
+            Warnings.SPRING.logOnce("The bean {0} has steps, but is created after the start, so a new instance "
+                    + "cannot run their callbacks. Let its FactoryBean or @Lazy method declare its class", name);
             verify(declared.values());
         }
         return proxy;
-    }
-
-    /** It is not refused, because a client of Feign may share its public interface with the service that has the step. */
-    private void warnOfInterface(Object bean, String name) {
-        if (Proxy.isProxyClass(bean.getClass())
-                && Stream.of(bean.getClass().getInterfaces()).anyMatch(type -> !findAnnotated(type).isEmpty())) {
-            Warnings.SPRING.reportMistake("an interface of the bean '" + name + "' declares a step, which has no effect on a "
-                    + "proxy such as a repository, so no callback runs. Declare the step in a class of your own");
-        }
     }
 
     /** A new instance must know all steps for their callbacks, so lazy beans are created too. */
@@ -196,10 +179,6 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
                 + "step to another bean");
         method.require(bean instanceof Advised || !Modifier.isFinal(method.type.getModifiers()),
                 "its class is final, so Spring cannot create a proxy");
-        if (AnnotatedElementUtils.hasAnnotation(method.method, Cacheable.class)) { // that aspect encloses ours
-            Warnings.SPRING.reportMistake("the step " + method.name + " is @Cacheable, so a later call is skipped although a "
-                    + "rollback has compensated the first. Remove that cache");
-        }
         BoundStep step = new BoundStep(method, bean);
         for (String name : method.listNames()) {
             BoundStep other = steps.putIfAbsent(name, step);
@@ -220,11 +199,7 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         StepAdvisor inner = new StepAdvisor(type, declared);
         outer.setAdvice((MethodInterceptor) call -> {
             runner.obtain().jta.checkCaller();
-            Object result = runner.obtain().runStep(outer.findStep(call.getMethod()), call);
-            if (((ProxyMethodInvocation) call).getUserAttribute(RUNS) instanceof AtomicInteger runs) {
-                runs.incrementAndGet();
-            }
-            return result;
+            return runner.obtain().runStep(outer.findStep(call.getMethod()), call);
         });
         inner.setAdvice((MethodInterceptor) call -> runner.obtain().observeMethod(call));
         if (bean instanceof Advised advised && !advised.isFrozen()) {
@@ -235,31 +210,11 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
             }
             advised.addAdvisor(position, outer);
             advised.addAdvisor(inner);
-            if (position > 0) {
-                StepAdvisor outermost = new StepAdvisor(type, declared);
-                outermost.setAdvice((MethodInterceptor) call -> countRuns(outermost.findStep(call.getMethod()), call));
-                advised.addAdvisor(0, outermost);
-            }
             return bean;
         }
         ProxyFactory factory = new ProxyFactory(bean);
         factory.setProxyTargetClass(true);
         factory.addAdvisors(outer, inner);
         return factory.getProxy(beans.getBeanClassLoader());
-    }
-
-    /** An aspect around the step may reject its result, as validation and {@code @PostAuthorize} do, or run it again. */
-    private Object countRuns(BoundStep step, MethodInvocation call) throws Throwable {
-        AtomicInteger runs = new AtomicInteger();
-        ((ProxyMethodInvocation) call).setUserAttribute(RUNS, runs);
-        try {
-            Object result = call.proceed();
-            runs.decrementAndGet();
-            return result;
-        } finally {
-            if (runs.get() > 0) {
-                runner.obtain().doubts.warnOfRejection(step.method);
-            }
-        }
     }
 }

@@ -4,20 +4,15 @@ import static org.springframework.transaction.TransactionDefinition.ISOLATION_DE
 
 import assent.client.AssentException;
 import assent.client.Guard;
-import assent.client.internal.Slots;
 import assent.jta.AssentJta;
 import assent.jta.internal.engine.StepTransactions;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.jpa.StepEntities;
 import assent.spring.web.ErrorResponses;
-import assent.spring.web.SentRequests;
 import assent.spring.web.SpringInternals;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
-import java.util.function.Consumer;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -31,17 +26,13 @@ import org.springframework.util.ClassUtils;
 final class StepRunner {
     static final String PATH = "/assent/steps/";
     private static final String EXECUTION = Execution.class.getName();
-    static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
+    private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
 
     final AssentJta jta;
     final StepTransactions transactions;
     final StepScope scope;
     final StepJson json;
-    final Doubts doubts;
-    final CompensationCheck compensations;
-    /** The changes of recent steps that have committed and had no callback yet. The cluster does not learn of a step's commit. */
-    final Slots<Map<String, String>> committed = new Slots<>();
-    private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
+    final StepObserver observer;
     private final StepSettings settings;
 
     /** Rolls the local transaction back, although the method has returned. */
@@ -59,10 +50,9 @@ final class StepRunner {
         this.jta = jta;
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
-        this.doubts = new Doubts(jta, settings);
-        this.compensations = new CompensationCheck(jta.doubtPolicy());
+        this.observer = settings.findObserver();
         this.scope = new StepScope(jta, transactions, settings.findManager());
-        this.json = new StepJson(settings.listModules(), doubts::reportEarly);
+        this.json = new StepJson(settings.listModules(), observer);
         transactions.setCallerCheck(PlainCalls::explain);
     }
 
@@ -83,71 +73,30 @@ final class StepRunner {
     Object runStep(BoundStep step, MethodInvocation call) throws Throwable {
         StepMethod method = step.method;
         StepTransactions.Attempt attempt = transactions.begin(method.name);
-        SentRequests requests = attempt == null ? null : SentRequests.watchStep();
-        try (requests) {
+        try {
             prepare(step);
             if (attempt == null) {
                 return runAlone(step, call);
             }
             ObjectNode payload = json.encodeArguments(method, call.getArguments(), argument -> {
                 if (BootClasses.HAS_JPA) {
-                    StepEntities.refuseManaged(method, argument);
+                    StepEntities.refuseManaged(method.name, argument);
                 }
             });
             describeCall(step, attempt, payload);
             String registered = step.mayBeRouted() ? null : register(method, attempt, payload);
-            Doubts.Call doubt = doubts.openStep(method, true);
-            int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
-            List<Object> owners = new ArrayList<>();
-            StepMethod outer = (StepMethod) jta.getResource(StepMethod.class);
-            ReplacedValues replaced = createValueWatch(attempt.branch());
-            Object result = scope.runStep(step, attempt, isolation, doubt, () -> {
-                String owner = registered != null ? registered
-                        : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
-                transactions.enter(attempt, doubt); // now with its owner
-                if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
-                    throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
-                            + owner + " has been rolled back", null);
+            Object result;
+            try (StepObserver.Run run = observer.openStep(method, step.dataSource, attempt.branch())) {
+                result = runRegistered(step, call, attempt, payload, registered, run);
+                if (BootClasses.HAS_JPA) {
+                    StepEntities.watchResult(method.name, result, settings.beans(), jta);
                 }
-                jta.putResource(Overwrites.class, new Overwrites(doubt));
-                jta.putResource(StepMethod.class, method);
-                jta.putResource(ReplacedValues.class, replaced);
-                Object value = runMethod(method, attempt.branch(), call);
-                if (!jta.getRollbackOnly()) {
-                    json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
-                    if (doubt.expectsChange() || method.cancel.takesResult() && !method.alwaysCompensates) {
-                        transactions.inspectChanges(changes -> {
-                            if (!transactions.mayHaveChangedSchema()) {
-                                compensations.recordStep(step, outer, owner, attempt.branch(), changes);
-                            }
-                        });
-                    }
-                    checkListeners(doubt::warn);
-                    runAfterListeners(() -> checkListeners(doubt::doubtCommit)); // the checks of assent.strict=all are fixed
-                    if (storesResult(method)) {
-                        runAfterListeners(() -> {
-                            Map<String, String> records = replaced.listRecords();
-                            if (method.keepsResult() || !records.isEmpty()) {
-                                attempt.keepResult(json.encodeResult(method, value, records));
-                            }
-                        });
-                    }
-                    if (BootClasses.HAS_JPA) {
-                        owners.addAll(StepEntities.findOwners(value));
-                    }
-                }
-                return value;
-            });
-            committed.swap(attempt.branch(), method.name, replaced.listRecords());
-            requests.report(service -> doubts.warnOfRequest(method, service));
-            if (BootClasses.HAS_JPA) {
-                StepEntities.watchResult(method, result, owners, settings.beans(), jta);
+                run.noteCommit(result);
             }
             attempt.succeed();
             return result;
         } catch (Throwable e) {
             if (attempt != null) {
-                requests.report(service -> doubts.warnOfRequest(method, service));
                 attempt.fail(describeFailure(e), e);
             }
             if (e instanceof ErrorResult error) {
@@ -157,13 +106,41 @@ final class StepRunner {
         }
     }
 
-    /** If a comparison may refuse, the records must reach each instance, or the cluster's next call could pass. */
-    private boolean storesResult(StepMethod method) {
-        return method.keepsResult() || BootClasses.HAS_HIBERNATE && jta.doubtPolicy().isPedantic();
+    /**
+     * {@code registered} is the xid of the outermost transaction, or null if the step's connection must precede its registration.
+     */
+    private Object runRegistered(BoundStep step, MethodInvocation call, StepTransactions.Attempt attempt, ObjectNode payload,
+            String registered, StepObserver.Run run) throws Throwable {
+        StepMethod method = step.method;
+        int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
+        return scope.runStep(step, attempt, isolation, () -> {
+            String owner = registered != null ? registered
+                    : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
+            transactions.enter(attempt); // now with its owner
+            if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
+                throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
+                        + owner + " has been rolled back", null);
+            }
+            run.begin(owner, call.getArguments(), false);
+            Object value = runMethod(method, attempt.branch(), call);
+            if (!jta.getRollbackOnly()) {
+                json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
+                run.end(value);
+                if (storesResult(method)) {
+                    runAfterListeners(() -> {
+                        Map<String, String> records = run.listRecords();
+                        if (method.keepsResult() || !records.isEmpty()) {
+                            attempt.keepResult(json.encodeResult(method, value, records));
+                        }
+                    });
+                }
+            }
+            return value;
+        });
     }
 
-    ReplacedValues createValueWatch(String branch) {
-        return new ReplacedValues(text -> transactions.deriveKeys("value " + text, branch).get(0));
+    private boolean storesResult(StepMethod method) {
+        return method.keepsResult() || observer.storesResults();
     }
 
     /** The text of any other exception, or one that quotes a cause, may contain business data. */
@@ -175,13 +152,6 @@ final class StepRunner {
         boolean isOwn = error instanceof ErrorResult || error.getCause() == null && frames.length > 0
                 && frames[0].getClassName().startsWith(StepRunner.class.getPackageName() + ".");
         return isOwn ? ": " + error.getMessage() : " with " + error.getClass().getSimpleName();
-    }
-
-    private void checkListeners(Consumer<String> reporter) {
-        if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
-            reporter.accept("it has an after-commit or after-rollback listener, which follows the step's own commit and not the "
-                    + "caller's outcome. Use a confirm or the compensation");
-        }
     }
 
     /** Those of the phase {@code BEFORE_COMMIT} are part of the step, and may change its result. */
@@ -202,7 +172,7 @@ final class StepRunner {
 
     /** The result throws if the work since this call has changed an entity among the arguments in vain. */
     Runnable watchEntities(StepMethod method, Object[] arguments) {
-        return BootClasses.HAS_JPA ? StepEntities.watchChanges(method, arguments, settings.beans()) : () -> { };
+        return BootClasses.HAS_JPA ? StepEntities.watchChanges(method.name, arguments, settings.beans()) : () -> { };
     }
 
     /** Within a callback, or within another step without a transaction, it is part of that one's work. */
@@ -212,11 +182,16 @@ final class StepRunner {
                     + "thread has none, so nothing could compensate it. Call it within @Transactional, or from a request that "
                     + "has joined its caller's transaction; or declare requiresTransaction = false");
         }
-        if (step.method.confirm != null) {
-            doubts.warnOfMissingConfirm(step.method);
+        try (StepObserver.Run run = observer.openStep(step.method, step.dataSource, null)) {
+            return jta.isActive() ? call.proceed() : scope.runStep(step, null, step.method.isolation, () -> {
+                run.begin(null, call.getArguments(), false);
+                Object value = runMethod(step.method, StepTransactions.makeBranch(), call);
+                if (!jta.getRollbackOnly()) {
+                    run.end(value);
+                }
+                return value;
+            });
         }
-        return jta.isActive() ? call.proceed() : scope.runStep(step, null, step.method.isolation,
-                doubts.openStep(step.method, false), () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 
     private Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {

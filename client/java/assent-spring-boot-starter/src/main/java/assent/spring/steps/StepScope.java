@@ -4,8 +4,6 @@ import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.jta.internal.WorkerWrites;
 import assent.jta.internal.engine.StepTransactions;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.Mappers;
@@ -24,7 +22,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.springframework.dao.DataAccessException;
@@ -93,31 +90,30 @@ final class StepScope {
     }
 
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
-    <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, Work<T> work)
+    <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Work<T> work)
             throws Throwable {
-        Work<T> watched = BootClasses.HAS_HIBERNATE && attempt != null && step.method.confirm != null && !jta.isJoined()
-                ? ConfirmedEntities.watch(transactions, doubt, work) : work;
         try {
-            return run(attempt, isolation, doubt, false, watched);
+            return run(attempt, isolation, false, work);
         } catch (MissingTable e) {
             prepareDatabase(step, true);
-            return run(attempt, isolation, doubt, false, watched);
+            return run(attempt, isolation, false, work);
         }
     }
 
-    <T> T runCallback(int isolation, Doubts.Call doubt, Work<T> work) throws Throwable {
-        return run(null, isolation, doubt, true, work);
+    <T> T runCallback(int isolation, Work<T> work) throws Throwable {
+        return run(null, isolation, true, work);
     }
 
-    private <T> T run(StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, boolean isCallback, Work<T> work)
+    private <T> T run(StepTransactions.Attempt attempt, int isolation, boolean isCallback, Work<T> work)
             throws Throwable {
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        CallerEntities caller = attempt != null && BootClasses.HAS_JPA ? CallerEntities.find(attempt, doubt) : null;
+        if (attempt != null && BootClasses.HAS_JPA) {
+            StepEntities.CALLER_SESSIONS.addAll(EntityManagers.listSessions());
+        }
         StepEntities.Returned returned = attempt != null && BootClasses.HAS_JPA ? StepEntities.Returned.find(jta) : null;
-        Map<Object, Set<String>> filters = BootClasses.HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
@@ -127,16 +123,11 @@ final class StepScope {
             List<Runnable> copies = new ArrayList<>();
             T result;
             try {
-                transactions.enter(attempt, doubt);
-                if (caller != null) {
-                    caller.watchStep(jta, transactions);
-                }
+                transactions.enter(attempt);
                 if (returned != null) {
                     jta.putResource(StepEntities.Returned.class, new StepEntities.Returned(new HashMap<>(), returned, copies));
                 }
                 result = work.run();
-                doubt.noteResult(result);
-                compareFilters(filters, doubt);
             } catch (Throwable e) {
                 rollBack(status, e);
                 throw e;
@@ -151,23 +142,10 @@ final class StepScope {
             }
             Mappers.clearCaches();
             copies.forEach(Runnable::run);
-            if (caller != null && BootClasses.HAS_HIBERNATE) {
-                caller.reportStaleEntities();
-            }
             return result;
         } finally {
             CurrentStep.CURRENT.set(enclosing);
             views.forEach(TransactionSynchronizationManager::bindResource);
-        }
-    }
-
-    /** Copying the caller's filters would not help, because the callbacks would still lack them. */
-    private static void compareFilters(Map<Object, Set<String>> callers, Doubts.Call doubt) {
-        if (callers.values().stream().anyMatch(names -> !names.isEmpty())) {
-            EntityManagers.listFilters().forEach((factory, own) -> callers.getOrDefault(factory, Set.of()).stream()
-                    .filter(name -> !own.contains(name)).forEach(name -> doubt.warnUnlessRefused(DoubtfulWork.SCHEMAS,
-                            "its entity manager lacks the filter " + name + ", which its caller has enabled. Enable it in the "
-                            + "step and its callbacks too")));
         }
     }
 
@@ -228,16 +206,11 @@ final class StepScope {
 
     /** The identity is that of the pool itself, because a data source around it may choose a tenant's schema. */
     private Database createRows(String resource, DataSource source) throws SQLException {
-        WorkerWrites.Origin origin = jta.framework().workerWrites().swapOrigin(WorkerWrites.INDEPENDENT);
-        try {
-            DataSource pool = source.unwrap(AgroalDataSource.class);
-            createMissingTable(source);
-            createMissingTable(pool);
-            try (Connection connection = pool.getConnection()) {
-                return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
-            }
-        } finally {
-            jta.framework().workerWrites().swapOrigin(origin);
+        DataSource pool = source.unwrap(AgroalDataSource.class);
+        createMissingTable(source);
+        createMissingTable(pool);
+        try (Connection connection = pool.getConnection()) {
+            return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
         }
     }
 

@@ -49,12 +49,12 @@ final class StepSettings {
         return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class).key();
     }
 
-    List<String> listReviewed() {
-        return StepConfiguration.bind(environment).reviewed();
-    }
-
     Map<String, StepContext> contexts() {
         return contexts.obtain();
+    }
+
+    StepObserver findObserver() {
+        return beans.getBeanProvider(StepObserver.class).getIfUnique(() -> StepObserver.NONE);
     }
 
     List<Module> listModules() {

@@ -37,12 +37,7 @@ public final class AssentFeignCapability implements Capability {
     /** Its requests cannot join. */
     @Override
     public AsyncClient<Object> enrich(AsyncClient<Object> client) {
-        return (request, options, context) -> {
-            if (interceptor.propagation().hasTransaction()) {
-                interceptor.expectRequest(request, request.httpMethod().name(), parse(request.url()));
-            }
-            return client.execute(request, options, context);
-        };
+        return client;
     }
 
     private Response execute(Client client, Request request, Request.Options options) throws IOException {
@@ -54,14 +49,7 @@ public final class AssentFeignCapability implements Capability {
         AssentPropagation.Call call = interceptor.beginCall(method, uri, request.body() == null ? new byte[0] : request.body(),
                 find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
         if (call == null) {
-            String refusal = null;
-            try {
-                Response response = client.execute(request, options);
-                refusal = find(response.headers(), AssentPropagation.REFUSAL_HEADER);
-                return response;
-            } finally {
-                interceptor.noteSent(method, uri, refusal);
-            }
+            return client.execute(request, options);
         }
         Map<String, Collection<String>> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
         headers.putAll(request.headers());
@@ -84,7 +72,7 @@ public final class AssentFeignCapability implements Capability {
         }
     }
 
-    static URI parse(String url) {
+    private static URI parse(String url) {
         return URI.create(ILLEGAL.matcher(url).replaceAll(found -> "%%%02X".formatted((int) found.group().charAt(0))));
     }
 

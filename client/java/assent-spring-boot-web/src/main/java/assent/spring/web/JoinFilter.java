@@ -1,6 +1,5 @@
 package assent.spring.web;
 
-import assent.client.internal.CallThreads;
 import assent.jta.AssentPropagation;
 import assent.jta.JoinException;
 import jakarta.servlet.AsyncContext;
@@ -16,27 +15,20 @@ import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Objects;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
 
 /** Runs a request in the transaction of its caller. Other requests pass, unless their path requires one. */
 final class JoinFilter extends OncePerRequestFilter implements Ordered {
-    static final String PATTERN = "org.springframework.web.servlet.HandlerMapping.bestMatchingPattern";
     private static final System.Logger LOG = System.getLogger("assent.spring");
-    private static final String LIST_PATH =
-            "List the path in assent.propagation.required, after \"optional:\" if it needs no transaction";
     private static final int REFUSAL_CHARACTERS_MAX = 500;
 
     /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
     private final AssentPropagation propagation;
     private final SpringInternals.Hooks hooks;
     private final RequiredPaths required;
-    private final Set<String> warnedRoutes = ConcurrentHashMap.newKeySet();
-    private final Set<String> unlistedRoutes = ConcurrentHashMap.newKeySet();
     private final AtomicBoolean hasRefused = new AtomicBoolean();
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
@@ -53,33 +45,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     @Override
     protected boolean shouldNotFilter(HttpServletRequest request) {
-        if (request.getHeader(AssentPropagation.TRANSACTION_HEADER) != null || required.matches(request)
-                || findProvenVote(request) != null) {
-            return false;
-        }
-        if (propagation != null && !AssentPropagation.isSafe(request.getMethod()) && !required.isOptional(request)
-                && request.getHeader("Assent-Op") == null) { // a participant's call is meant to commit by itself
-            request.setAttribute(JoinListener.AT_END, (Runnable) () -> warnOfRoute(request));
-        }
-        return true;
-    }
-
-    /** The route is known only after the handler has been chosen. One that has thrown may have committed nothing. */
-    private void warnOfRoute(HttpServletRequest request) {
-        if (request.getAttribute(HandlerExceptions.THROWN) == null
-                && warnedRoutes.add(String.valueOf(request.getAttribute(PATTERN)))) {
-            LOG.log(Level.WARNING, "A request to {0} has no transaction, so its work commits by itself, even if its sender "
-                    + "has one. " + LIST_PATH, formatHeader(request.getRequestURI()));
-        }
-    }
-
-    /** A step needs no entry, because it refuses a request without a transaction itself. */
-    private void warnOfUnlistedWrite(AssentPropagation.Joined joined, HttpServletRequest request) {
-        String route = Objects.toString(request.getAttribute(PATTERN), "(no route)");
-        if (joined.writtenTables() != null && unlistedRoutes.add(route)) {
-            LOG.log(Level.WARNING, "A joined request to {0} writes, but its path does not require a transaction, so a request "
-                    + "that loses its header commits by itself. " + LIST_PATH, route);
-        }
+        return request.getHeader(AssentPropagation.TRANSACTION_HEADER) == null && !required.matches(request)
+                && findProvenVote(request) == null;
     }
 
     @Override
@@ -93,8 +60,6 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             return;
         }
         AssentPropagation.Joined joined = null;
-        boolean outside = CallThreads.isOutsideJoin();
-        CallThreads.setOutsideJoin(false);
         try {
             String header = request.getHeader(AssentPropagation.TRANSACTION_HEADER);
             if (header == null && request.getHeader("Assent-Op") != null) {
@@ -111,21 +76,15 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             if (propagation == null) {
                 throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
             }
-            boolean isRequired = required.matches(request);
-            boolean isOptional = required.isOptional(request);
             joined = propagation.join(header, request.getHeader(AssentPropagation.CLUSTER_HEADER), request.getMethod(),
                     listTargets(request));
             joined.noteWrittenTables(request.getHeader(AssentPropagation.WRITTEN_TABLES_HEADER));
-            joined.setRoute(() -> request.getMethod() + " " + Objects.toString(request.getAttribute(PATTERN), "(no route)"));
             JoinedResponse buffer = new JoinedResponse(request, response, joined);
             try {
-                handle(joined, request, buffer, chain, isRequired, isOptional);
+                handle(joined, request, buffer, chain);
             } finally {
                 joined.rollBack();
                 setVote(joined, response);
-            }
-            if (!isRequired && !isOptional) {
-                warnOfUnlistedWrite(joined, request);
             }
             buffer.send();
         } catch (JoinException e) {
@@ -138,8 +97,6 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             response.reset();
             setVote(joined, response);
             refuse(e, response);
-        } finally {
-            CallThreads.setOutsideJoin(outside);
         }
     }
 
@@ -151,8 +108,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     }
 
     private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,
-            FilterChain chain, boolean isRequired, boolean isOptional) throws ServletException, IOException, JoinException {
-        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, isRequired, isOptional)) {
+            FilterChain chain) throws ServletException, IOException, JoinException {
+        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks)) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, response, joined), response);
             response.conclude(synchronizations);
@@ -184,9 +141,6 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         }
         if (joined != null && joined.writtenTables() != null) {
             response.setHeader(AssentPropagation.WRITTEN_TABLES_HEADER, joined.writtenTables());
-        }
-        if (joined != null && joined.stepTables() != null) {
-            response.setHeader(AssentPropagation.STEP_TABLES_HEADER, joined.stepTables());
         }
         if (joined != null && joined.hasRunStep()) {
             response.setHeader(AssentPropagation.RAN_STEP_HEADER, "true");

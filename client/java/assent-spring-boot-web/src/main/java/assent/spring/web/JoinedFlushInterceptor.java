@@ -19,15 +19,6 @@ final class JoinedFlushInterceptor implements WebMvcConfigurer, HandlerIntercept
     }
 
     @Override
-    public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
-        if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations
-                && request.getDispatcherType() == DispatcherType.REQUEST) {
-            synchronizations.enterHandler();
-        }
-        return true;
-    }
-
-    @Override
     public void afterCompletion(HttpServletRequest request, HttpServletResponse response, Object handler, Exception error) {
         if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations
                 && request.getDispatcherType() == DispatcherType.REQUEST) {

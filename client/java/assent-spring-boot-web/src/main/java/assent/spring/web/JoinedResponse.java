@@ -6,17 +6,12 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.net.URI;
-import java.util.Objects;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.web.util.ContentCachingResponseWrapper;
 
 /** The response to a joined request. It is held until the vote, and its status decides what becomes of the request's work. */
 final class JoinedResponse extends ContentCachingResponseWrapper {
     private static final String HANDLER = "org.springframework.web.servlet.HandlerMapping.bestMatchingHandler";
-    /** Those on which {@link ParticipantInterceptor} has run. A handler mapping may lack it. */
-    private static final Set<String> WATCHED_ROUTES = ConcurrentHashMap.newKeySet();
 
     private final HttpServletRequest request;
     private final AssentPropagation.Joined joined;
@@ -96,17 +91,7 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     /** Call it after the handler. It votes if the work is to commit, and lets a client go on where that is safe. */
     void conclude(JoinedSynchronizations synchronizations) throws JoinException {
         int status = getStatus();
-        if (!isSuccess(status) && synchronizations.hasWrittenAfterException()) {
-            joined.reportWriteAfterException();
-        } else if (status / 100 == 4 && synchronizations.hasCommittedWrite()) {
-            joined.reportLostWrite();
-        }
         if (status / 100 == 2 || status == SC_NOT_MODIFIED) {
-            if (isIntercepted() && !joined.hasWork()) {
-                joined.reportInterception();
-            } else if (String.valueOf(request.getQueryString()).contains("assent-redirect=") && !joined.hasWork()) {
-                joined.reportIdleRedirect();
-            }
             synchronizations.vote();
         } else if (status == SC_UNAUTHORIZED) {
             joined.decline();
@@ -115,20 +100,6 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
         } else if (AssentPropagation.isRedirect(status)) {
             concludeRedirect(status, synchronizations);
         }
-    }
-
-    /** Whether a filter or an interceptor has responded in place of the handler. */
-    private boolean isIntercepted() {
-        Object depth = request.getAttribute(InterceptedCalls.DEPTH);
-        if (request.getAttribute(JoinFilter.PATTERN) instanceof String route) {
-            if (Objects.equals(depth, InterceptedCalls.HANDLER)) {
-                WATCHED_ROUTES.add(route);
-                return false;
-            }
-            return WATCHED_ROUTES.contains(route);
-        }
-        return depth == null || request.getAttribute(HANDLER) == null
-                && "dispatcherServlet".equals(request.getHttpServletMapping().getServletName());
     }
 
     private void concludeRedirect(int status, JoinedSynchronizations synchronizations) throws JoinException {

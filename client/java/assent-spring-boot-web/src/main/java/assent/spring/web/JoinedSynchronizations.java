@@ -25,23 +25,14 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private final AssentPropagation.Joined joined;
     private final SpringInternals.Hooks hooks;
     private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
-    private final boolean isRequired;
-    private final boolean isOptional;
-    private Exception handlerException;
-    /** The count of writes when the handler threw, and whether a method has ended since then that can no longer flush. */
-    private long writesBeforeException;
-    private boolean hasUnflushedMethod;
     private Throwable failure;
     private boolean hasLeftHandler;
-    private boolean hasCommittedWrite;
     private boolean completing;
     private boolean voted;
 
-    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks, boolean isRequired, boolean isOptional) {
+    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks) {
         this.joined = joined;
         this.hooks = hooks;
-        this.isRequired = isRequired;
-        this.isOptional = isOptional;
         TransactionSynchronizationManager.initSynchronization();
         TransactionSynchronizationManager.setActualTransactionActive(true);
         TransactionSynchronizationManager.bindResource(JoinedSynchronizations.class, this);
@@ -55,20 +46,6 @@ public final class JoinedSynchronizations implements AutoCloseable {
                     each.beforeCommit(readOnly);
                 }
             }
-        }
-    }
-
-    /** An outermost transactional method has ended, and would have committed a write if the request had not joined. */
-    public static void noteCommittedWrite() {
-        if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own) {
-            own.hasCommittedWrite = true;
-        }
-    }
-
-    /** An outermost method that may write has returned, but the transaction can only roll back, so JPA has written nothing. */
-    public static void noteUnflushedMethod() {
-        if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own) {
-            own.hasUnflushedMethod |= own.handlerException != null;
         }
     }
 
@@ -87,12 +64,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
-    void enterHandler() {
-        joined.noteHandler(true);
-    }
-
     void leaveHandler() {
-        joined.noteHandler(false);
         hasLeftHandler = true;
     }
 
@@ -108,32 +80,12 @@ public final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
-    boolean hasCommittedWrite() {
-        return hasCommittedWrite;
-    }
-
     boolean hasCommitHook() {
         return TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::needsCommit);
     }
 
-    void noteException(Exception error) {
-        handlerException = error;
-        writesBeforeException = joined.countWrites();
-    }
-
-    boolean hasWrittenAfterException() {
-        return handlerException != null && (hasUnflushedMethod || joined.countWrites() > writesBeforeException);
-    }
-
     void vote() throws JoinException {
         triggerBeforeCommit();
-        try {
-            if (failure == null) {
-                joined.checkSuccess(handlerException, isRequired, isOptional);
-            }
-        } catch (AssentException e) {
-            failure = e;
-        }
         if (failure != null) {
             throw new JoinException(500, "cannot vote for the commit: " + (failure instanceof AssentException
                     ? failure.getMessage() : failure.getClass().getSimpleName() + "; see the log of the service"), failure);
@@ -193,15 +145,6 @@ public final class JoinedSynchronizations implements AutoCloseable {
                         + "cannot run the after-commit callback " + each.getClass().getName() + ", such as a "
                         + "@TransactionalEventListener. Use the outbox, a declared step or a listener's phase BEFORE_COMMIT",
                         null);
-            }
-            try {
-                if (hooks.needsOutcome(each)) {
-                    joined.reportLateCommit("a joined request ends before its caller's decision, so an AFTER_ROLLBACK listener "
-                            + "or the afterCompletion() of " + each.getClass().getName() + " does not learn it. Use a step, "
-                            + "whose compensation runs at a rollback");
-                }
-            } catch (AssentException e) {
-                throw new JoinException(500, "cannot vote for the commit: " + e.getMessage(), e);
             }
         }
     }

@@ -16,9 +16,9 @@ import org.springframework.context.annotation.ConditionContext;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
-import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotatedTypeMetadata;
+import org.springframework.util.function.SingletonSupplier;
 
 /** Transactions across services: the properties {@code assent.propagation.*}. */
 @Configuration(proxyBeanMethods = false)
@@ -31,7 +31,7 @@ public class PropagationConfiguration {
         public Propagation {
         }
 
-        /** With a warning for unseen writes. */
+        /** Without a check of unseen writes. */
         public Propagation(List<String> key, List<String> services, boolean join, List<String> required) {
             this(key, services, join, required, AssentPropagation.UnseenWritePolicy.WARN);
         }
@@ -69,10 +69,10 @@ public class PropagationConfiguration {
         }
 
         @Bean
-        @Lazy(false)
-        AutoCloseable assentPlainRequests(ObjectProvider<AssentHttpInterceptor> interceptor) {
-            AssentHttpInterceptor unique = interceptor.getIfUnique();
-            return unique == null ? null : PlainRequests.observe(unique);
+        static HttpClientPostProcessor assentHttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> provider) {
+            SingletonSupplier<AssentHttpInterceptor> interceptor = SingletonSupplier.of(() -> provider.getObject());
+            return new HttpClientPostProcessor(interceptor,
+                    (method, uri) -> interceptor.obtain().refuseReactiveRequest(method, uri));
         }
 
         @Configuration(proxyBeanMethods = false)
@@ -88,27 +88,7 @@ public class PropagationConfiguration {
     }
 
     @Configuration(proxyBeanMethods = false)
-    @ConditionalOnClass(name = "org.springframework.web.client.RestTemplate")
-    static class Clients {
-        @Bean
-        static HttpClientPostProcessor assentHttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> interceptor,
-                Environment environment) {
-            return new HttpClientPostProcessor(bind(environment).services().isEmpty() ? null : interceptor);
-        }
-
-        @Configuration(proxyBeanMethods = false)
-        @ConditionalOnClass(name = {"feign.Capability", "org.springframework.web.client.RestTemplate"})
-        static class Feign {
-            @Bean
-            FeignObserver assentFeignObserver(HttpClientPostProcessor clients) {
-                return new FeignObserver(clients.observer);
-            }
-        }
-    }
-
-    @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
-    @Import({ParticipantFilter.class, InterceptedCalls.class})
     static class Joining {
         @Bean
         JoinFilter assentJoinFilter(ObjectProvider<AssentJta> jta, Environment environment) {
@@ -118,11 +98,6 @@ public class PropagationConfiguration {
             }
             return new JoinFilter(settings.join() ? createPropagation(jta, environment) : null,
                     new RequiredPaths(settings.required()));
-        }
-
-        @Bean
-        JoinListener assentJoinListener() {
-            return new JoinListener();
         }
     }
 
@@ -140,8 +115,7 @@ public class PropagationConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     @ConditionalOnClass(name = "org.springframework.web.servlet.DispatcherServlet")
-    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, ParticipantAdvice.class, HandlerExceptions.class,
-        UncaughtRefusals.class})
+    @Import({JoinedFlushInterceptor.class, UncaughtRefusals.class})
     static class Mvc {
         @Bean
         static TransactionalHandlers assentTransactionalHandlers() {

@@ -1,6 +1,5 @@
 package assent.spring.web;
 
-import assent.client.internal.Warnings;
 import jakarta.servlet.http.HttpServletRequest;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
@@ -12,15 +11,14 @@ import org.springframework.util.AntPathMatcher;
 import org.springframework.util.StringUtils;
 
 /** The paths that accept a request only within its caller's transaction: {@code assent.propagation.required}. */
-final class RequiredPaths {
+public final class RequiredPaths {
+    /** Earlier releases have warned of a path without such an entry. */
     private static final String OPTIONAL = "optional:";
 
     private final AntPathMatcher matcher = new AntPathMatcher();
     private final List<String> patterns;
-    /** The paths that are declared to need no transaction. They never weaken the others. */
-    private final List<String> optionalPatterns;
 
-    RequiredPaths(List<String> entries) {
+    public RequiredPaths(List<String> entries) {
         for (String entry : entries) {
             if (!entry.matches("(?:" + OPTIONAL + ")?(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*(?<!\\$)")) { // it would never match
                 throw new IllegalArgumentException("assent.propagation.required: '" + entry + "' is not a path such as /credit "
@@ -28,8 +26,6 @@ final class RequiredPaths {
             }
         }
         patterns = listPatterns(entries.stream().filter(entry -> !entry.startsWith(OPTIONAL)));
-        optionalPatterns = listPatterns(entries.stream().filter(entry -> entry.startsWith(OPTIONAL))
-                .map(entry -> entry.substring(OPTIONAL.length())));
     }
 
     private static List<String> listPatterns(Stream<String> paths) {
@@ -37,33 +33,20 @@ final class RequiredPaths {
                 .distinct().toList();
     }
 
-    boolean isOptional(HttpServletRequest request) {
-        return matches(request, optionalPatterns);
-    }
-
-    boolean matches(HttpServletRequest request) {
-        return matches(request, patterns);
-    }
-
     /**
      * The container chooses the servlet by the path after resolving dot segments, and Spring chooses the handler by the path as
      * it was sent, below that of its servlet. Each of these counts.
      */
-    private boolean matches(HttpServletRequest request, List<String> listed) {
-        if (listed.isEmpty()) {
+    public boolean matches(HttpServletRequest request) {
+        if (patterns.isEmpty()) {
             return false;
         }
         String below = request.getPathInfo() == null ? "" : request.getPathInfo();
         String sent = normalize(request.getRequestURI(), RequiredPaths::decode);
         String routed = removePrefix(sent, normalize(request.getContextPath(), RequiredPaths::decode));
-        Predicate<String> isListed = path -> listed.stream().anyMatch(pattern -> matcher.match(pattern, path));
-        boolean isMatch = Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
+        Predicate<String> isListed = path -> patterns.stream().anyMatch(pattern -> matcher.match(pattern, path));
+        return Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
                         normalize(request.getServletPath() + below, segment -> segment)).distinct().anyMatch(isListed);
-        if (!isMatch && !sent.equals(routed) && isListed.test(sent)) { // a route may repeat the context path
-            Warnings.SPRING.logOnce("An entry of assent.propagation.required seems to include the context path {0}, and so "
-                    + "protects nothing. Remove that prefix", request.getContextPath());
-        }
-        return isMatch;
     }
 
     /** Without empty segments, and so without a trailing slash. */

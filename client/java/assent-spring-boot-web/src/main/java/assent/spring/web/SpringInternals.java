@@ -8,10 +8,8 @@ import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.context.ApplicationEvent;
 import org.springframework.context.event.ApplicationListenerMethodAdapter;
 import org.springframework.core.SpringVersion;
-import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
-import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.support.AbstractTransactionStatus;
 import org.springframework.transaction.support.ResourceHolderSynchronization;
@@ -25,31 +23,12 @@ public final class SpringInternals {
     private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
     private static final Pattern LIBRARIES =
             Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
-    /** From a synchronization to the transaction interceptor, with one to spare for a manager that delegates. */
-    private static final int COMMIT_FRAMES = 8;
     /** In SpEL, a bean, a class or a constructor. With those, a condition may have another value after the commit. */
     private static final Pattern OUTSIDE_STATE = Pattern.compile("@|(?<!&)&(?!&)|\\bT\\s*\\(|\\b(?i:new)\\s");
     private static final String EVENTS = "org.springframework.transaction.event.";
 
-    /** A method with {@code @Transactional}. */
-    public record RunningMethod(String name, TransactionDefinition definition) {
-    }
-
     /** Only a subclass may ask for the innermost transactional method. */
     private abstract static class Aspect extends TransactionAspectSupport {
-        static String findMethod(boolean hasCommitRule) {
-            TransactionInfo info = currentTransactionInfo();
-            return info == null || String.valueOf(info.getTransactionAttribute())
-                    .contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE) != hasCommitRule ? null
-                    : info.getJoinpointIdentification();
-        }
-
-        static RunningMethod describeMethod() {
-            TransactionInfo info = currentTransactionInfo();
-            return info == null || !info.hasTransaction() ? null
-                    : new RunningMethod(info.getJoinpointIdentification(), info.getTransactionAttribute());
-        }
-
         static boolean isMarked() {
             TransactionInfo info = currentTransactionInfo();
             return info != null && info.getTransactionStatus() instanceof AbstractTransactionStatus status
@@ -87,7 +66,7 @@ public final class SpringInternals {
         }
 
         /** Whether its work may depend on whether the transaction has rolled back. */
-        boolean needsOutcome(TransactionSynchronization synchronization) {
+        public boolean needsOutcome(TransactionSynchronization synchronization) {
             if (listener.getDeclaringClass().isInstance(synchronization)) {
                 return mayRunIn(TransactionPhase.AFTER_ROLLBACK, synchronization);
             }
@@ -137,45 +116,15 @@ public final class SpringInternals {
         }
     }
 
-    /** Within a commit: its method, if that has thrown an exception and has no rule that asks for a commit. Otherwise null. */
-    public static String findFailedMethod() {
-        return filterFailed(Aspect.findMethod(false));
-    }
-
-    /** The same for a method that has such a rule. */
-    public static String findMethodThatKeepsWork() {
-        return filterFailed(Aspect.findMethod(true));
-    }
-
-    /** The innermost one, or null. */
-    public static RunningMethod findRunningMethod() {
-        return Aspect.describeMethod();
-    }
-
-    private static String filterFailed(String method) {
-        return method != null && StackWalker.getInstance().walk(frames -> frames.skip(1).limit(COMMIT_FRAMES)
-                .anyMatch(frame -> frame.getMethodName().equals("completeTransactionAfterThrowing"))) ? method : null;
-    }
-
     /** Whether the application has called {@code setRollbackOnly()} on the status of the innermost transactional method. */
     public static boolean isMethodMarked() {
         return Aspect.isMarked();
     }
 
-    /** Whether the thread's transaction has an event listener or a synchronization of the application. */
-    public static boolean hasCallbacks() {
+    /** The event listeners and the synchronizations of the application in the thread's transaction. */
+    public static long countCallbacks() {
         return TransactionSynchronizationManager.getSynchronizations().stream().map(each -> each.getClass().getName())
-                .anyMatch(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt());
-    }
-
-    /** Whether one of those runs after the transaction, depending on its outcome. */
-    public static boolean hasLateCallbacks() {
-        try {
-            return hasCallbacks() && TransactionSynchronizationManager.getSynchronizations().stream()
-                    .anyMatch(Hooks.resolve()::dependsOnOutcome);
-        } catch (IllegalStateException e) { // a manager has no synchronizations, or this version of Spring is unknown
-            return false;
-        }
+                .filter(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt()).count();
     }
 
     /** The first of these classes that is present, or null. */

@@ -1,7 +1,8 @@
 package assent.spring.web;
 
-import assent.client.internal.HandlerWatch;
+import assent.jta.internal.GuardedThread;
 import jakarta.servlet.http.HttpServletResponse;
+import java.util.Objects;
 import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -25,14 +26,29 @@ final class TransactionalHandlers implements BeanPostProcessor {
         if (bean instanceof Advised proxy && !proxy.isFrozen()
                 && AnnotatedElementUtils.hasAnnotation(AopUtils.getTargetClass(bean), Controller.class)
                 && Stream.of(proxy.getAdvisors()).anyMatch(advisor -> advisor.getAdvice() instanceof TransactionInterceptor)) {
+            proxy.addAdvice(0, (MethodInterceptor) TransactionalHandlers::watchCall);
             proxy.addAdvice((MethodInterceptor) TransactionalHandlers::runMethod);
         }
         return bean;
     }
 
+    private static Object watchCall(MethodInvocation call) throws Throwable {
+        if (!(RequestContextHolder.getRequestAttributes() instanceof ServletRequestAttributes attributes)
+                || Objects.requireNonNullElse(attributes.getRequest().getHeader("Assent-Op"), "query").equals("query")) {
+            return call.proceed();
+        }
+        Runnable end = GuardedThread.watch();
+        try {
+            return call.proceed();
+        } finally {
+            end.run();
+        }
+    }
+
     private static Object runMethod(MethodInvocation call) throws Throwable {
         Object result = call.proceed();
-        if (HandlerWatch.CURRENT.get().hasOnlyGuardRows() && findStatus(result) >= HttpServletResponse.SC_BAD_REQUEST) {
+        GuardedThread thread = GuardedThread.find();
+        if (thread != null && thread.hasOnlyGuardRows() && findStatus(result) >= HttpServletResponse.SC_BAD_REQUEST) {
             try {
                 TransactionStatus transaction = TransactionInterceptor.currentTransactionStatus();
                 if (transaction.isNewTransaction()) { // an enclosing one would throw instead of responding

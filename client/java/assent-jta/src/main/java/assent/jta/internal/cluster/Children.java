@@ -2,8 +2,7 @@ package assent.jta.internal.cluster;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
-import assent.jta.AssentJta;
-import assent.jta.internal.engine.TableWatch;
+import assent.jta.internal.JtaSupport;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.net.URI;
@@ -70,11 +69,11 @@ public final class Children {
         unvoted.add(branch);
     }
 
-    /** A request has voted with writes, which the present locks of these branches may protect. */
-    public void recordWrite(List<TableWatch> branches) {
+    /** A request has voted with writes, which the transaction's present locks, explicit or of its writes, may protect. */
+    public void recordWrite(boolean hasLocked, boolean hasChangedRows) {
         hasWrites = true;
-        isUnderExplicitLock |= branches.stream().anyMatch(TableWatch::hasLocked);
-        isUnderWriteLock |= branches.stream().anyMatch(TableWatch::hasChangedRows);
+        isUnderExplicitLock |= hasLocked;
+        isUnderWriteLock |= hasChangedRows;
     }
 
     /** The transaction reads without a lock, and so may rely on the locks of its requests in turn. */
@@ -110,10 +109,6 @@ public final class Children {
         return unvoted.contains(header);
     }
 
-    public boolean awaitsAnyVote() {
-        return !unvoted.isEmpty();
-    }
-
     public void recordVote(String header) {
         unvoted.remove(header);
     }
@@ -133,12 +128,8 @@ public final class Children {
         failedBodies.add(request);
     }
 
-    public boolean hasFailedBody() {
-        return !failedBodies.isEmpty();
-    }
-
     public void refuseRepetition(Request request) {
-        if (hasFailedBody() && request.body() != null && failedBodies.contains(request)) {
+        if (request.body() != null && failedBodies.contains(request)) {
             throw new AssentException("CONFLICT", "a " + request.method() + " has done its work before its response failed: "
                     + "repeat the entire transaction", null);
         }
@@ -185,7 +176,7 @@ public final class Children {
                 latest = client.post(path + WAIT, Map.of("xid", xid), null);
             }
         } catch (AssentException e) { // the decision stands
-            AssentJta.LOG.log(Level.DEBUG, "Cannot wait for the end of " + xid, e);
+            JtaSupport.LOG.log(Level.DEBUG, "Cannot wait for the end of " + xid, e);
         }
         return latest;
     }
@@ -211,7 +202,7 @@ public final class Children {
                 }
             }
         } catch (AssentException e) { // the decision stands
-            AssentJta.LOG.log(Level.DEBUG, "Cannot read the transactions within " + xid, e);
+            JtaSupport.LOG.log(Level.DEBUG, "Cannot read the transactions within " + xid, e);
         }
         String outcome = latest.path("outcome").asText();
         return outcome.isEmpty() ? null : "it has the outcome " + outcome + ", so a part of its work may have stayed";
@@ -234,7 +225,7 @@ public final class Children {
         try {
             return awaitDescendants(startNanos) ? client.status(xid).outcome() : "";
         } catch (AssentException e) { // the decision stands
-            AssentJta.LOG.log(Level.DEBUG, "Cannot read the outcome of " + xid, e);
+            JtaSupport.LOG.log(Level.DEBUG, "Cannot read the outcome of " + xid, e);
             return "";
         }
     }
@@ -250,7 +241,7 @@ public final class Children {
             }
             return true;
         } catch (AssentException e) { // the decision stands
-            AssentJta.LOG.log(Level.DEBUG, "Cannot wait for the transactions within " + xid, e);
+            JtaSupport.LOG.log(Level.DEBUG, "Cannot wait for the transactions within " + xid, e);
             return false;
         }
     }

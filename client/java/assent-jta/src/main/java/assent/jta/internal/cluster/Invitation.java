@@ -1,7 +1,7 @@
 package assent.jta.internal.cluster;
 
+import assent.client.AssentException;
 import assent.client.internal.Hmac;
-import assent.jta.JoinException;
 import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
@@ -18,6 +18,7 @@ import java.util.regex.Pattern;
  */
 public record Invitation(String xid, String parent, String incarnation, long timeoutMs, String nestedXid) {
     private static final String PERMIT = "assent-redirect=";
+    private static final int KEY_BYTES_MIN = 32;
     private static final Pattern PROOF = Pattern.compile("assent-vote=(xa-[0-9a-f]{32})\\.[0-9a-f]{64}");
     private static final Pattern REDIRECTED = Pattern.compile("(.*)[?&]" + PERMIT + "([0-9a-f]{64})");
     private static final long TIMEOUT_MS_MAX = 999_999_999;
@@ -32,10 +33,10 @@ public record Invitation(String xid, String parent, String incarnation, long tim
     }
 
     /** {@code targets} are those to which the sender may have addressed the request. */
-    public static Invitation verify(String header, List<byte[]> keys, String method, List<String> targets) throws JoinException {
+    public static Invitation verify(String header, List<byte[]> keys, String method, List<String> targets) {
         Matcher parts = FORMAT.matcher(header);
         if (!parts.matches()) {
-            throw new JoinException(400, "cannot join the transaction: Assent-Transaction is malformed", null);
+            throw new AssentException("INVALID", "Assent-Transaction is malformed", null);
         }
         for (byte[] key : keys) {
             for (String target : targets) {
@@ -49,7 +50,7 @@ public record Invitation(String xid, String parent, String incarnation, long tim
                 }
             }
         }
-        throw new JoinException(403, "cannot join the transaction: the signature of Assent-Transaction does not match: "
+        throw new AssentException("FORBIDDEN", "the signature of Assent-Transaction does not match: "
                 + "check the key, and that no proxy or interceptor rewrites the path or query. A client must not follow the "
                 + "redirect of a login, or of a request that has written", null);
     }
@@ -93,5 +94,14 @@ public record Invitation(String xid, String parent, String incarnation, long tim
     private static byte[] decode(String text) {
         String escaped = LONE_PERCENT.matcher(text).replaceAll("%25").replace("+", "%2B");
         return URLDecoder.decode(escaped, StandardCharsets.ISO_8859_1).getBytes(StandardCharsets.ISO_8859_1);
+    }
+
+    public static List<byte[]> parseKeys(List<String> texts) {
+        List<byte[]> keys = texts.stream().map(key -> key.strip().getBytes(StandardCharsets.UTF_8)).toList();
+        if (keys.isEmpty() || keys.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
+            throw new IllegalArgumentException("assent.propagation.key: set it to a secret of at least " + KEY_BYTES_MIN
+                    + " characters that the services share, such as the output of: openssl rand -hex 32");
+        }
+        return keys;
     }
 }

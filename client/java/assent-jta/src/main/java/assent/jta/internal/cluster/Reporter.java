@@ -1,6 +1,6 @@
 package assent.jta.internal.cluster;
 
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
@@ -15,10 +15,10 @@ public final class Reporter {
     private static final int GATHER_MS = 50;
     private static final int THREADS = 16;
 
-    private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, AssentJta.daemons("gather"),
+    private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, JtaSupport.daemons("gather"),
             new ThreadPoolExecutor.DiscardPolicy());
     private final ThreadPoolExecutor senders = new ThreadPoolExecutor(THREADS, THREADS, 1, TimeUnit.MINUTES,
-            new LinkedBlockingQueue<>(10_000), AssentJta.daemons("report"), new ThreadPoolExecutor.DiscardPolicy());
+            new LinkedBlockingQueue<>(10_000), JtaSupport.daemons("report"), new ThreadPoolExecutor.DiscardPolicy());
     private List<Runnable> gathered = new ArrayList<>();
 
     public Reporter() {
@@ -57,7 +57,7 @@ public final class Reporter {
                 try {
                     report.run();
                 } catch (RuntimeException e) {
-                    AssentJta.LOG.log(Level.DEBUG, "A report to the cluster has failed", e);
+                    JtaSupport.LOG.log(Level.DEBUG, "A report to the cluster has failed", e);
                 }
             });
         }

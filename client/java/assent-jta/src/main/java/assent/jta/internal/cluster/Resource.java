@@ -2,20 +2,13 @@ package assent.jta.internal.cluster;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
-import assent.jta.AssentJta;
-import assent.jta.internal.TenantTables;
-import assent.jta.internal.engine.Pool;
-import assent.jta.internal.engine.TableWatch;
-import assent.jta.internal.sql.Catalog;
+import assent.jta.internal.JtaSupport;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
-import java.util.Collection;
-import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import javax.transaction.xa.XAException;
@@ -28,16 +21,6 @@ public final class Resource {
     private static final long LOOKUP_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(500);
     private static final Set<String> REFUSALS = Set.of("NOT_FOUND", "FORBIDDEN", "UNAUTHENTICATED", "INVALID", "NO_ROUTE");
 
-    /** What {@link TableWatch} has learned, by table. */
-    public final Map<String, Collection<TableWatch.UniqueKey>> uniqueKeys = new ConcurrentHashMap<>();
-    /** What {@link UnlockedReads} has learned. */
-    public final Set<String> checkedTables = ConcurrentHashMap.newKeySet();
-    public final Map<String, Set<String>> numericColumns = new ConcurrentHashMap<>();
-    /** Those that are in use. */
-    public final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
-    public final TenantTables tenantTables;
-    /** Null unless it has a pool. */
-    public volatile Catalog catalog;
     private final AssentClient client;
     private final String name;
     private final Connector connector;
@@ -55,6 +38,7 @@ public final class Resource {
         public void connect(Task task) throws Exception;
     }
 
+    /** Work on one connection to the resource. */
     @FunctionalInterface
     public interface Task {
         void run(XAResource xa) throws XAException;
@@ -65,7 +49,6 @@ public final class Resource {
         if (!name.matches("[A-Za-z0-9._-]{1,64}")) {
             throw new IllegalArgumentException("resource '" + name + "': expected up to 64 letters, digits and ._-");
         }
-        this.tenantTables = new TenantTables(name, AssentJta.daemons("tenants"));
         this.client = client;
         this.name = name;
         this.connector = connector;
@@ -132,7 +115,7 @@ public final class Resource {
         if (lookup == null) {
             CompletableFuture<JsonNode> result = new CompletableFuture<>();
             lookup = result.completeOnTimeout(MissingNode.getInstance(), LOOKUP_WAIT_S, TimeUnit.SECONDS);
-            AssentJta.daemons("lookup").newThread(() -> runLookup(result)).start();
+            JtaSupport.daemons("lookup").newThread(() -> runLookup(result)).start();
         }
         return lookup;
     }

@@ -2,7 +2,7 @@ package assent.jta.internal.cluster;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.util.HashSet;
@@ -45,7 +45,7 @@ public final class WaitReport {
             blockers.forEach(ids -> reportWait(root, ids));
             return false;
         } catch (AssentException e) {
-            AssentJta.LOG.log(Level.DEBUG, "The cluster refuses to record a wait of " + root, e);
+            JtaSupport.LOG.log(Level.DEBUG, "The cluster refuses to record a wait of " + root, e);
             return e.code().equals("DEADLOCK");
         }
     }

@@ -1,6 +1,6 @@
 package assent.jta.internal.engine;
 
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.BranchId;
 import assent.jta.internal.cluster.Resource;
 import java.lang.System.Logger.Level;
@@ -12,7 +12,7 @@ public final class Branch {
     /** How a prepared branch stands after a commit or rollback. */
     enum Ending { AS_DECIDED, PENDING, OPPOSITE, MIXED, UNVERIFIED }
 
-    final Resource resource;
+    public final Resource resource;
     final boolean application;
     public final BranchId id;
     /** Null unless it is a pooled JDBC connection. */
@@ -80,7 +80,7 @@ public final class Branch {
             try {
                 xa.end(id, XAResource.TMFAIL);
             } catch (XAException | RuntimeException e) { // usual after a deadlock; the rollback must follow anyway
-                AssentJta.LOG.log(Level.DEBUG, "Cannot end " + this, e);
+                JtaSupport.LOG.log(Level.DEBUG, "Cannot end " + this, e);
             }
         }
         try {
@@ -106,8 +106,7 @@ public final class Branch {
 
     /** Of a writer. A branch at MariaDB or MySQL counts as one even if it has only read. */
     boolean seemsToWrite() {
-        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.tables().hasCalledRoutine()
-                || lease.hasHiddenWrite();
+        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.hasHiddenWrite();
     }
 
     /** Whether the leader could find out how it has ended. */
@@ -147,7 +146,7 @@ public final class Branch {
             try {
                 xa.forget(id);
             } catch (XAException | RuntimeException second) {
-                AssentJta.LOG.log(Level.WARNING, "Cannot forget " + this, second);
+                JtaSupport.LOG.log(Level.WARNING, "Cannot forget " + this, second);
             }
         }
     }

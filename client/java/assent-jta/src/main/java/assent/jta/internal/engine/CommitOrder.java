@@ -1,6 +1,5 @@
 package assent.jta.internal.engine;
 
-import assent.jta.DoubtfulWork;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
@@ -10,8 +9,8 @@ final class CommitOrder {
     private CommitOrder() {
     }
 
-    /** Call it before the first prepare. If no order is safe, it warns, or throws if that is to be refused. */
-    static List<Branch> arrange(List<Branch> writers, UnseenWrites unseen) {
+    /** Call it before the first prepare. If no order is safe, the diagnostics may refuse the commit. */
+    static List<Branch> arrange(List<Branch> writers, Diagnostics diagnostics) {
         List<Branch> waiting = new ArrayList<>(writers);
         waiting.sort(Comparator.comparing(Branch::rankForCommit));
         List<Branch> order = new ArrayList<>();
@@ -20,10 +19,8 @@ final class CommitOrder {
                     .orElse(null);
             if (next == null) {
                 next = waiting.get(0);
-                unseen.warn(DoubtfulWork.LOCKS, "a transaction reads and writes each of " + waiting.stream()
-                        .filter(each -> each.lease != null).map(each -> each.resource.name()).sorted().toList()
-                        + " while it holds locks in another. One of them commits first, so the next holder of its locks misses "
-                        + "the other writes. Lock each row in its own database, with SELECT FOR UPDATE");
+                diagnostics.report(Diagnostics.Finding.UNSAFE_ORDER, waiting.stream().filter(each -> each.lease != null)
+                        .map(each -> each.resource.name()).sorted().toList().toString());
             }
             waiting.remove(next);
             order.add(next);

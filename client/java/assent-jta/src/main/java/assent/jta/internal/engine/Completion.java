@@ -3,15 +3,14 @@ package assent.jta.internal.engine;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
-import assent.client.internal.ResponseChecks;
-import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.BranchId;
 import assent.jta.internal.cluster.Children;
 import assent.jta.internal.cluster.EscapeLog;
 import assent.jta.internal.cluster.Nesting;
 import assent.jta.internal.cluster.Resource;
 import assent.jta.internal.engine.Branch.Ending;
+import assent.jta.internal.sql.VoteQueries;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 import java.lang.System.Logger.Level;
@@ -55,7 +54,8 @@ public final class Completion {
     private static final Set<String> REFUSALS = Set.of("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT");
     private static final SecureRandom RANDOM = new SecureRandom();
 
-    private final AssentJta jta;
+    private final TransactionEngine jta;
+    private final GlobalTransaction transaction;
     private final AssentClient client;
     /** It usually fits a prepared id, so that branches can be named before the cluster knows them. */
     private final String xid;
@@ -67,14 +67,12 @@ public final class Completion {
     private final long deadline;
     /** Null unless it is the transaction of a guard. */
     private final GuardedCall guarded;
-    private final AtCheck atCheck = new AtCheck();
     private final List<Branch> branches = new CopyOnWriteArrayList<>();
     private List<Branch> registered = List.of();
     private String incarnation = "";
     private boolean begun;
     /** The cluster has confirmed the begin. */
     private boolean known;
-    private boolean hasMessage;
     /** The cluster's response to the decision, or a missing node. */
     private JsonNode decided = MissingNode.getInstance();
     /** Null unless it is the local transaction of a step. */
@@ -82,8 +80,9 @@ public final class Completion {
     /** Null unless a test stands in for the cluster. */
     private StepTransactions.Cluster simulation;
 
-    Completion(AssentJta jta, Duration timeout, Nesting nesting, GuardedCall guarded) {
+    Completion(TransactionEngine jta, GlobalTransaction transaction, Duration timeout, Nesting nesting, GuardedCall guarded) {
         this.jta = jta;
+        this.transaction = transaction;
         this.client = jta.client();
         this.nesting = nesting;
         this.nested = nesting != null;
@@ -109,8 +108,8 @@ public final class Completion {
         return xid;
     }
 
-    public void noteMessage() {
-        hasMessage = true;
+    public Duration timeout() {
+        return timeout;
     }
 
     public boolean isNested() {
@@ -165,7 +164,7 @@ public final class Completion {
     }
 
     /** Null unless it has a connection to this resource. */
-    Pool.Lease findLease(Resource resource) {
+    public Pool.Lease findLease(Resource resource) {
         for (Branch branch : branches) {
             if (branch.resource == resource && branch.lease != null && !branch.lease.isReleased()) {
                 return branch.lease;
@@ -207,20 +206,11 @@ public final class Completion {
         List<Branch> readers = new ArrayList<>();
         List<Branch> order = List.of();
         Deque<Branch> late = new ArrayDeque<>();
-        boolean isGlobal;
         try {
             children.requireVotes();
             vote(writers, readers, late);
-            isGlobal = hasGlobalWork(writers);
-            for (Branch branch : branches) {
-                if (branch.lease != null && isGlobal) {
-                    branch.lease.tables().increments.report(jta.doubtPolicy(), DoubtfulWork.EMPTY_ACTIONS);
-                } else if (branch.lease != null && hasMessage) {
-                    branch.lease.tables().increments.doubtCommit(jta.doubtPolicy(), DoubtfulWork.EMPTY_EFFECTS);
-                }
-            }
             if (needsTwoPhases(writers) && !isDeferred()) {
-                order = nested ? writers : CommitOrder.arrange(writers, jta.unseenWrites());
+                order = nested ? writers : CommitOrder.arrange(writers, jta.diagnostics());
                 register(writers);
                 for (Branch branch : writers) {
                     branch.prepare();
@@ -259,9 +249,6 @@ public final class Completion {
                 }
             }
             committed = true;
-            if (!nested && isGlobal) {
-                ResponseChecks.setErrorCheck(jta.doubtPolicy()::warnOfFailedRequest);
-            }
         } finally { // the readers' locks outlive the commit
             late.forEach(branch -> branch.release(branch.finish(false) == Ending.AS_DECIDED));
             for (Branch branch : readers) {
@@ -286,14 +273,8 @@ public final class Completion {
         return !nested && decided.path("branchCount").asInt() > registered.size();
     }
 
-    boolean spansServices() {
+    public boolean spansServices() {
         return nested || !children.isEmpty();
-    }
-
-    /** Whether its outcome concerns more than a local transaction. */
-    private boolean hasGlobalWork(List<Branch> writers) {
-        return children.hasWrites() || children.hasAnyStep() || isDistributed(writers)
-                && writers.stream().anyMatch(branch -> branch.lease == null || branch.lease.tables().hasChangedRows());
     }
 
     private boolean isDistributed(List<Branch> writers) {
@@ -319,7 +300,7 @@ public final class Completion {
             branch.commitOnePhase();
             return true;
         } catch (XAException | RuntimeException e) {
-            AssentJta.LOG.log(Level.WARNING, "Cannot commit the read-only {0}: {1}", branch, e);
+            JtaSupport.LOG.log(Level.WARNING, "Cannot commit the read-only {0}: {1}", branch, e);
             if (branch.lease.mayHaveWrittenUnseen()
                     || e.getCause() instanceof SQLException sql
                             && !String.valueOf(sql.getSQLState()).matches("08.*|57P.*|25P03")) {
@@ -335,7 +316,6 @@ public final class Completion {
         Branch escaped = null;
         for (Branch branch : branches) {
             if (branch.lease != null) {
-                branch.lease.explainRollback();
                 escaped = branch.lease.wasEndedByApplication() ? branch : escaped;
             }
             endings.put(branch, branch.finish(false));
@@ -371,7 +351,7 @@ public final class Completion {
         } else if (urgent && !nested) {
             String remainder = children.awaitRollback(decided, ownsSteps());
             if (remainder != null && flag == null && found.isEmpty()) {
-                AssentJta.LOG.log(Level.WARNING, "Transaction {1} was rolled back, but {0}", remainder, xid);
+                JtaSupport.LOG.log(Level.WARNING, "Transaction {1} was rolled back, but {0}", remainder, xid);
             }
         }
         if (escape != null) {
@@ -404,7 +384,7 @@ public final class Completion {
     private String flagOutsideWrite() {
         String reason = children.outsideWrite();
         if (reason != null && !begun) {
-            jta.escapeLog().report(nested ? null : xid, reason);
+            EscapeLog.logLocally(xid, reason);
         }
         return reason != null && begun && jta.escapeLog().log(xid, reason) ? reason : null;
     }
@@ -418,10 +398,11 @@ public final class Completion {
         for (Branch branch : branches) {
             boolean guard = !branch.application && (hasWriter || !writers.isEmpty())
                     && (guarded == null || guarded.mayHaveRunMethod());
-            Pool.Vote vote = branch.lease == null ? Pool.Vote.WROTE : branch.lease.vote(guard, xid, branch.id.bqual());
-            (vote == Pool.Vote.WROTE ? writers : vote == Pool.Vote.READ ? readers : serializable).add(branch);
+            VoteQueries.Vote vote = branch.lease == null ? VoteQueries.Vote.WROTE : branch.lease.vote(guard, xid,
+                    branch.id.bqual());
+            (vote == VoteQueries.Vote.WROTE ? writers : vote == VoteQueries.Vote.READ ? readers : serializable).add(branch);
         }
-        atCheck.verify(jta, branches, children);
+        jta.diagnostics().checkVotes(transaction, writers);
         if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
         }
@@ -559,7 +540,7 @@ public final class Completion {
         boolean waitForLeader = false;
         for (Branch branch : registered) {
             if (endings.get(branch) == Ending.PENDING) {
-                AssentJta.LOG.log(Level.INFO, "Recovery will commit {0}: {1}", branch, branch.error());
+                JtaSupport.LOG.log(Level.INFO, "Recovery will commit {0}: {1}", branch, branch.error());
                 handOver(branch);
                 waitForLeader |= !branch.application;
             } else {
@@ -582,7 +563,7 @@ public final class Completion {
         try {
             return client.post("/transaction/commit" + Children.WAIT, Map.of("xid", xid), null).path("outcome").asText();
         } catch (AssentException e) {
-            AssentJta.LOG.log(Level.WARNING, "A branch of {0} has not confirmed its commit, and the cluster cannot be asked for "
+            JtaSupport.LOG.log(Level.WARNING, "A branch of {0} has not confirmed its commit, and the cluster cannot be asked for "
                     + "the outcome: {1}", xid, e.getMessage());
             return "";
         }
@@ -620,7 +601,7 @@ public final class Completion {
             }
         }
         if (failure != null && failure.errorCode == XAException.XA_RBROLLBACK && children.outsideWrite() != null) {
-            jta.escapeLog().report(begun ? null : xid, children.outsideWrite());
+            EscapeLog.logLocally(xid, children.outsideWrite());
         }
         if (failure != null) {
             throw failure;
@@ -677,7 +658,7 @@ public final class Completion {
             request.run();
             return true;
         } catch (AssentException e) {
-            AssentJta.LOG.log(Level.WARNING, "Cannot report the end of {0}: {1}", xid, e.getMessage());
+            JtaSupport.LOG.log(Level.WARNING, "Cannot report the end of {0}: {1}", xid, e.getMessage());
             return false;
         }
     }

@@ -1,10 +1,8 @@
 package assent.jta.internal.engine;
 
 import assent.client.AssentException;
-import assent.client.internal.CallThreads;
 import assent.client.internal.GuardBegin;
-import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Nesting;
 import assent.jta.internal.cluster.Resource;
 import assent.jta.internal.engine.Statistics.Outcome;
@@ -18,18 +16,15 @@ import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -43,65 +38,30 @@ import org.apache.geronimo.transaction.manager.TransactionImpl;
  * back when the log does not answer, which is wrong for a log that may have committed meanwhile.
  */
 public final class GlobalTransaction implements Transaction {
-    public static final String LEAK = "If code has begun a transaction and not ended it, the later work of that thread is lost too, "
-            + "even that of methods which have returned";
+    public static final String LEAK = "If code has begun a transaction and not ended it, the later work of that thread is "
+            + "lost too, even that of methods which have returned";
     private static final Pattern LIBRARIES =
             Pattern.compile("assent\\.(?:jta|spring)\\.|org\\.(?:hibernate|springframework|messaginghub)\\.");
     public final TransactionImpl delegate;
     public final Completion completion;
     /** Null unless it is the transaction of a guard. */
     public final GuardedCall guarded;
-    /** The checksums of the tables that its steps have written, also those of other services. */
-    public final Set<String> stepWrites = ConcurrentHashMap.newKeySet();
     /** Also if it behaves as an ordinary transaction. */
     public final boolean isOfGuard = GuardBegin.isRunning();
     /** Whether a step, or a request with one, was called while it was the thread's transaction. */
-    volatile boolean hasCalledStep;
+    public volatile boolean hasCalledStep;
     /** The same for any step, and any request that may have changed data. */
     public volatile boolean hasCalledOthers;
-    /** Whether it had entities when it called a step. Their changes may reach any database later. */
-    volatile boolean holdsEntities;
-    /** What its steps have done in the databases that it may use itself. */
-    final List<StepChecks.Use> stepUses = new ArrayList<>();
-    /** The tables in which one of its steps has locked rows, but has written none. */
-    final Set<StepChecks.Table> releasedLocks = new HashSet<>();
     /** The checksums of the tables in which its callers and other requests have uncommitted writes. */
     public final Set<String> hiddenWrites = new HashSet<>();
     /** Those with which its own requests have voted, and after its vote also its branches. */
     public final Set<String> votedWrites = new HashSet<>();
-    /** The authorities of the services whose votes had such tables. */
-    final Set<String> writtenServices = new HashSet<>();
-    /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
-    public Supplier<String> route;
-    /** Whether that request has used a cache that knows nothing of transactions. */
-    boolean usesCache;
-    /** They do not throw. */
-    public final List<Runnable> commitChecks = new ArrayList<>();
-    /** Refuses doubtful work, or is null. */
-    public volatile Runnable lastCheck;
     /** By session, what repeats a flush that has run within the commit. */
     public final Map<Object, Runnable> flushes = new LinkedHashMap<>();
-    /** The resources at which a step has run since its own last statement that may have generated an id. */
-    final Set<Resource> stepResources = new HashSet<>();
-    /** The requests of clients that the interceptor has not got yet, each with its listed service. */
-    public final Map<Object, String> unclaimedRequests = new ConcurrentHashMap<>();
-    /** The listed services to which a client without the interceptor has sent a request, which may have been a lookup. */
-    public final Set<String> plainRequests = ConcurrentHashMap.newKeySet();
-    /** How often an outermost one of those methods has begun or ended, and whether one is running. */
-    public int boundaries;
-    public boolean isInMethod;
-    /** How many transactions would have run its statements if it had not joined, and how many precede its final queries. */
-    private int localTransactions;
-    private int transactionsBeforeQueries;
-    private int countedBoundary;
-    private boolean hasLeftHandler;
-    /** The count of boundaries at the last statement within a method, or 0. */
-    private int lastMethod;
     public boolean isCompleting;
     /** Why it was first marked for rollback, or null if no reason was given. */
     public volatile Throwable firstFailure;
-    private final AssentJta jta;
-    private final CallThreads.Opened call = new CallThreads.Opened();
+    private final TransactionEngine jta;
     private final long beginTime = System.nanoTime();
     private Future<?> timer;
     private Integer isolation;
@@ -112,24 +72,23 @@ public final class GlobalTransaction implements Transaction {
     private volatile XAException incompleteRollback;
     private volatile AssentException deadlock;
     private volatile boolean expired;
-    /** It is that of a joined request whose method may change data. */
-    public boolean isChangingRequest;
     private volatile boolean uncertain;
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
     private volatile boolean rolledBack;
     private volatile Thread rollbackThread;
 
-    public GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, Nesting nesting, GuardedCall guarded)
+    public GlobalTransaction(TransactionEngine jta, TransactionImpl delegate, Duration timeout, Nesting nesting,
+            GuardedCall guarded)
             throws SystemException {
         this.jta = jta;
         this.delegate = delegate;
         this.guarded = guarded;
-        this.completion = new Completion(jta, timeout, nesting, guarded);
+        this.completion = new Completion(jta, this, timeout, nesting, guarded);
         try {
             delegate.enlistResource(new OnlyResource());
         } catch (RollbackException e) {
-            throw AssentJta.systemError("cannot begin a transaction", e);
+            throw TransactionEngine.systemError("cannot begin a transaction", e);
         }
         this.timer = guarded != null ? CompletableFuture.completedFuture(null) : jta.schedule(() -> expire(timeout), timeout);
         jta.statistics().active.increment();
@@ -145,36 +104,6 @@ public final class GlobalTransaction implements Transaction {
                 }
             }, timeout);
         }
-    }
-
-    /** That count for the running statement. Hibernate checks the optimistic locks of a method only within the commit. */
-    int findBoundary() {
-        return isCompleting && lastMethod > 0 ? lastMethod : boundaries;
-    }
-
-    /** Outside a method, each statement would have committed by itself. */
-    void countStatement(boolean onlyReads) {
-        if (hasLeftHandler || isCompleting && lastMethod > 0) {
-            return;
-        }
-        localTransactions += isInMethod && countedBoundary == boundaries ? 0 : 1;
-        transactionsBeforeQueries = onlyReads ? transactionsBeforeQueries : localTransactions;
-        countedBoundary = boundaries;
-        lastMethod = isInMethod ? boundaries : lastMethod;
-    }
-
-    /** The handler begins or ends. The statements of the filters around it cannot be part of its method, and do not count. */
-    public void noteHandler(boolean begins) {
-        hasLeftHandler = !begins;
-        if (begins) {
-            localTransactions = 0;
-            transactionsBeforeQueries = 0;
-        }
-    }
-
-    /** The queries after the last write do not count. If no statement has evidently written, any of them may have. */
-    int countLocalTransactions() {
-        return listTableWatches().stream().anyMatch(TableWatch::hasChangedRows) ? transactionsBeforeQueries : localTransactions;
     }
 
     boolean hasExpired() {
@@ -193,10 +122,6 @@ public final class GlobalTransaction implements Transaction {
                 + "entire transaction. The first failure: " + (expired && (first == null || first instanceof TimeoutException)
                 ? "it has timed out" : first == null ? "a method has failed or asked for a rollback"
                 : first instanceof AssentException ? first.getMessage() : first.getClass().getName()), null);
-    }
-
-    public String describeRequest() {
-        return route == null ? "a joined request" : "the joined request " + route.get();
     }
 
     /** The JDBC isolation level of its branches, or null for each database's default. */
@@ -240,23 +165,20 @@ public final class GlobalTransaction implements Transaction {
         }
     }
 
-    private void reportRequests(Outcome outcome) {
-        for (String service : unclaimedRequests.values()) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "a request to " + service + " was never sent, or "
-                    + "lacks its transaction, so that its work commits by itself. Keep AssentHttpInterceptor among the "
-                    + "client's interceptors, and use no asynchronous client");
-        }
-        boolean mayRollBack = outcome == Outcome.ROLLED_BACK || outcome == Outcome.VOTED;
-        for (String service : mayRollBack && unclaimedRequests.isEmpty() ? plainRequests : Set.<String>of()) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "a transaction " + (outcome == Outcome.VOTED ? "may roll back "
-                    + "with its caller" : "has rolled back") + " after a request to " + service + " by a client that is not "
-                    + "intercepted. If that has changed data, its work stays. Use a client of Spring Boot's builders, and list "
-                    + "the path in that service's assent.propagation.required");
-        }
-        if (completion.children().hasFailedBody() && (outcome == Outcome.COMMITTED || outcome == Outcome.VOTED)) {
-            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, "the body of a response has failed after its "
-                    + "request had done its work, and that work commits. Let the exception end the transaction");
-        }
+    /** Call it before a step or a request, whose statements may wait for the locks of its sessions. */
+    public void prepareCall() {
+        completion.branches().stream().filter(branch -> branch.lease != null).forEach(branch -> branch.lease.identifySession());
+    }
+
+    /** The transaction to which the work of this one belongs: itself, or the caller of its step, which may be null. */
+    public GlobalTransaction findOwner() {
+        return completion.step() == null ? this : completion.step().caller();
+    }
+
+    /** Whether it may have written, or has run a step or called a service. */
+    public boolean hasWork() {
+        return !completion.children().isEmpty() || completion.branches().stream().anyMatch(branch -> branch.lease == null)
+                || !listOwnWrites().isEmpty();
     }
 
     /** The checksums of the tables in which any other transaction of a database would miss a write. */
@@ -294,7 +216,7 @@ public final class GlobalTransaction implements Transaction {
             return branch;
         } catch (XAException | RuntimeException e) {
             markForRollback(e);
-            throw AssentJta.systemError("cannot enlist " + resource.name() + " in " + this + ": " + e, e);
+            throw TransactionEngine.systemError("cannot enlist " + resource.name() + " in " + this + ": " + e, e);
         }
     }
 
@@ -322,7 +244,7 @@ public final class GlobalTransaction implements Transaction {
                     if (!reachesCaller) {
                         throw failure; // Geronimo logs it as a warning
                     }
-                    AssentJta.LOG.log(Level.DEBUG, "A synchronization has failed before the commit", failure);
+                    JtaSupport.LOG.log(Level.DEBUG, "A synchronization has failed before the commit", failure);
                     delegate.setRollbackOnly(failure);
                 }
             }
@@ -346,7 +268,7 @@ public final class GlobalTransaction implements Transaction {
     public void commit()
             throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
         boolean interrupted = Thread.interrupted();
-        AssentJta.Association association = jta.associate(this);
+        TransactionEngine.Association association = jta.associate(this);
         try (association) {
             delegate.commit();
         } catch (RollbackException e) {
@@ -379,7 +301,7 @@ public final class GlobalTransaction implements Transaction {
             restoreInterrupt(interrupted);
         }
         if (incompleteRollback != null) {
-            throw AssentJta.systemError(incompleteRollback.getMessage(), incompleteRollback);
+            throw TransactionEngine.systemError(incompleteRollback.getMessage(), incompleteRollback);
         }
     }
 
@@ -424,18 +346,18 @@ public final class GlobalTransaction implements Transaction {
         }
         expired = true;
         jta.statistics().timeouts.increment();
-        AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}. It may have waited for a lock, as in a "
+        JtaSupport.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}. It may have waited for a lock, as in a "
                 + "deadlock across databases or services. {2}", this, timeout, LEAK);
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
-                AssentJta.daemons("abort").newThread(completion.step() == null ? branch.lease::interrupt
+                JtaSupport.daemons("abort").newThread(completion.step() == null ? branch.lease::interrupt
                         : branch.lease::stopStatements).start();
             }
         }
         try {
             recordFailure(new TimeoutException("the transaction has timed out after " + timeout));
         } catch (IllegalStateException e) { // the commit is about to see `expired`
-            AssentJta.LOG.log(Level.DEBUG, "Transaction {0} timed out as it ended", this);
+            JtaSupport.LOG.log(Level.DEBUG, "Transaction {0} timed out as it ended", this);
         }
     }
 
@@ -454,19 +376,14 @@ public final class GlobalTransaction implements Transaction {
         return rolledBack;
     }
 
-    /** After a write that no rollback undoes, a refusal would cause the loss that it is meant to prevent. */
     private boolean approveDecision() {
-        if (lastCheck != null && completion.children().outsideWrite() == null && plainRequests.isEmpty()) {
-            lastCheck.run();
-        }
+        jta.diagnostics().checkDecision(this);
         return stopTimer();
     }
 
     private void recordEnd(Outcome outcome) {
         stopTimer();
-        reportRequests(outcome);
         rolledBack = outcome != Outcome.COMMITTED && outcome != Outcome.VOTED && outcome != Outcome.UNKNOWN;
-        call.end(outcome == Outcome.COMMITTED);
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);
     }
 
@@ -486,7 +403,6 @@ public final class GlobalTransaction implements Transaction {
                 if (isDoomed()) {
                     throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
                 }
-                commitChecks.forEach(Runnable::run);
                 completion.commit(GlobalTransaction.this::approveDecision);
                 voted = completion.isNested();
                 outcome = voted ? Outcome.VOTED : Outcome.COMMITTED;

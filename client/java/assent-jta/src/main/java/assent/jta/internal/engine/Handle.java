@@ -5,6 +5,7 @@ import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.RouteCheck;
 import assent.jta.internal.sql.RoleCheck;
+import assent.jta.internal.sql.ServerSession;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -18,15 +19,10 @@ import java.util.concurrent.atomic.AtomicInteger;
 /** The application's connection in a branch. It sees the calls that Agroal refuses before they reach the {@link Session}. */
 final class Handle implements InvocationHandler {
     private static final AtomicInteger SAVEPOINTS = new AtomicInteger();
-    private static final boolean HAS_JDBI = Handle.class.getResource("/org/jdbi/v3/core/Jdbi.class") != null;
-    /** From here to Jdbi's handle, with some to spare for wrappers of the connection. */
-    private static final int JDBI_FRAMES = 12;
 
     private final Pool.Lease lease;
     private final Connection target;
     private final RouteCheck routeCheck;
-    /** The branch's count of writes when the application turned auto-commit off, as for a transaction of its own; or -1. */
-    private long earlierWrites = -1;
 
     /** Agroal and pgjdbc refuse to roll back to a savepoint of their own in a branch. */
     private record SqlSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
@@ -59,8 +55,6 @@ final class Handle implements InvocationHandler {
             return execute(name.equals("rollback") ? "rollback to savepoint" : "release savepoint", savepoint);
         } else if (name.equals("rollback")) {
             throw lease.refuseRollback();
-        } else if (HAS_JDBI && name.equals("getAutoCommit") && Jdbc.isCalledBy(JDBI_FRAMES, Handle::beginsJdbiTransaction)) {
-            lease.reportJdbiTransaction();
         } else if (lease.isReleased() && (name.equals("setSchema") || name.equals("setCatalog"))) {
             return null; // Hibernate's provider for tenants restores it after the commit, when the pool has done so
         } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
@@ -74,29 +68,18 @@ final class Handle implements InvocationHandler {
                     : lease.explainClosure(e);
         }
         Class<?> type = method.getReturnType();
-        if (name.equals("setAutoCommit") && earlierWrites < 0) {
-            earlierWrites = lease.tables().countWrites();
-        } else if (name.equals("close") && earlierWrites >= 0 && lease.tables().countWrites() > earlierWrites) {
-            lease.reportClosedTransaction();
-        } else if (name.equals(lease.isPostgresql() ? "setSchema" : "setCatalog")) {
-            lease.noteSchema(target, args[0]);
-        } else if (Statement.class.isAssignableFrom(type)) {
-            lease.checkSchema();
+        lease.tables().noteCall(target, name, args);
+        if (Statement.class.isAssignableFrom(type)) {
             result = routeCheck.protect((Framework.Tracked) self, result, type, Jdbc.findSql(null, args));
         }
         return wrap(result, type, self, self);
-    }
-
-    /** If auto-commit is off, Jdbi only runs the callback. The connection learns neither of its end nor of its exception. */
-    private static boolean beginsJdbiTransaction(StackWalker.StackFrame frame) {
-        return frame.getClassName().equals("org.jdbi.v3.core.Handle") && frame.getMethodName().equals("inTransaction");
     }
 
     private Savepoint execute(String command, SqlSavepoint savepoint) throws SQLException {
         String name = savepoint.getSavepointName();
         try (Statement statement = target.createStatement()) {
             statement.execute(command + " " + (name == null ? "assent_" + Integer.toHexString(savepoint.getSavepointId())
-                    : lease.isPostgresql() ? RoleCheck.quote(name) : Session.quoteMysql(name)));
+                    : lease.isPostgresql() ? RoleCheck.quote(name) : ServerSession.quoteMysql(name)));
         }
         return savepoint;
     }

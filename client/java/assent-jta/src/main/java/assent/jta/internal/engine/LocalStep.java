@@ -1,6 +1,5 @@
 package assent.jta.internal.engine;
 
-import assent.jta.internal.Doubt;
 import assent.jta.internal.cluster.Resource;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -9,15 +8,15 @@ import java.util.Set;
 
 /**
  * Marks the local transaction of a step or of its callback, which writes to one database and needs no cluster. For a callback,
- * and for a step without a transaction, the first three members are null.
+ * and for a step without a transaction, the members are null.
  *
  * @param caller the transaction to which further steps and requests belong
  * @param enclosing the transaction that this one has suspended
  * @param owner the xid of the outermost transaction
  */
-public record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, String owner, Doubt doubt) {
+public record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, String owner) {
     /** The transactions that cannot proceed until the step has ended. */
-    List<GlobalTransaction> listSuspended() {
+    public List<GlobalTransaction> listSuspended() {
         List<GlobalTransaction> suspended = new ArrayList<>();
         for (LocalStep step = this; step != null && step.enclosing != null; step = step.enclosing.completion.step()) {
             suspended.add(step.enclosing);

@@ -1,7 +1,7 @@
 package assent.jta.internal.engine;
 
 import assent.client.AssentClient;
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.BranchId;
 import assent.jta.internal.cluster.WaitReport;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -80,7 +80,7 @@ final class LockWatch implements AutoCloseable {
     private Set<String> candidates = Set.of();
 
     /** {@code request} is the joined request that this thread has suspended, or null. */
-    LockWatch(AssentJta jta, XADataSource database, Pool.Lease lease, Completion own, GlobalTransaction request) {
+    LockWatch(TransactionEngine jta, XADataSource database, Pool.Lease lease, Completion own, GlobalTransaction request) {
         LocalStep step = own.step();
         Completion completion = request == null ? own : request.completion;
         this.client = jta.client();
@@ -95,7 +95,7 @@ final class LockWatch implements AutoCloseable {
         if (held != null && held.serverId() != 0) {
             suspended.add(held.serverId());
         }
-        this.timer = jta.schedule(() -> AssentJta.daemons("locks").newThread(this::watch).start(), FIRST_POLL);
+        this.timer = jta.schedule(() -> JtaSupport.daemons("locks").newThread(this::watch).start(), FIRST_POLL);
     }
 
     /** The statement has ended. */
@@ -125,7 +125,7 @@ final class LockWatch implements AutoCloseable {
                 lease.endDeadlock(cause, request);
             }
         } catch (SQLException | InterruptedException | RuntimeException e) { // the timeout still ends the wait
-            AssentJta.LOG.log(Level.DEBUG, "Cannot find out what a statement of " + xid + " waits for", e);
+            JtaSupport.LOG.log(Level.DEBUG, "Cannot find out what a statement of " + xid + " waits for", e);
         }
     }
 
@@ -166,7 +166,7 @@ final class LockWatch implements AutoCloseable {
         Map<String, String> parents = new HashMap<>();
         nodes.forEach(node -> parents.put(node.path("xid").asText(), node.path("parent").asText()));
         Set<String> callers = Stream.iterate(xid, Objects::nonNull, parents::get).collect(Collectors.toSet());
-        return lease.resource().leases.stream().filter(other -> other != lease && callers.contains(other.xid()))
+        return lease.pool().leases.stream().filter(other -> other != lease && callers.contains(other.xid()))
                 .map(Pool.Lease::serverId).filter(id -> id != 0 && id != lease.serverId()).collect(Collectors.toSet());
     }
 

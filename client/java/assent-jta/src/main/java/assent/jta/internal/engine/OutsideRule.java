@@ -1,12 +1,10 @@
 package assent.jta.internal.engine;
 
-import assent.client.internal.Warnings;
-import assent.jta.AssentJta;
 import assent.jta.internal.WriteRule;
 import java.sql.SQLException;
 
 /** For a statement on a pool of assent that does not belong to the transaction of its thread. */
-record OutsideRule(AssentJta jta) implements WriteRule {
+record OutsideRule(TransactionEngine jta) implements WriteRule {
     static final String REASON = "a connection or statement that was obtained outside the current transaction takes no part in "
             + "it. Obtain it within the transaction";
 
@@ -25,10 +23,5 @@ record OutsideRule(AssentJta jta) implements WriteRule {
         if (jta.isActive()) {
             jta.noteOutsideWrite(REASON);
         }
-    }
-
-    @Override
-    public void noteUncheckedQuery() {
-        Warnings.JTA.logOnce("A query may call a function that writes, but {0}", REASON);
     }
 }

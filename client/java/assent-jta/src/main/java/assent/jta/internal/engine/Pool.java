@@ -3,27 +3,30 @@ package assent.jta.internal.engine;
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
 import assent.client.internal.RollbackWarnings;
+import assent.client.internal.Warnings;
 import assent.client.internal.XaTransaction;
-import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.jta.internal.BulkInserts;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.JtaSupport;
+import assent.jta.internal.SqlText;
 import assent.jta.internal.cluster.Resource;
 import assent.jta.internal.sql.Catalog;
 import assent.jta.internal.sql.Fence;
 import assent.jta.internal.sql.Savepoints;
+import assent.jta.internal.sql.ServerSession;
 import assent.jta.internal.sql.StatementWatch;
 import assent.jta.internal.sql.VoteQueries;
+import assent.jta.internal.sql.VoteQueries.Vote;
 import assent.jta.internal.sql.WriteWatch;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
 import jakarta.transaction.SystemException;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
 import javax.sql.XADataSource;
@@ -31,8 +34,6 @@ import javax.transaction.xa.XAException;
 
 /** Makes branches of the connections of one {@link PoolDataSource}, one connection per transaction. */
 public final class Pool {
-    public enum Vote { WROTE, READ, READ_SERIALIZABLE }
-
     private static final Map<Integer, String> ISOLATIONS = Map.of(
             Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
@@ -48,23 +49,24 @@ public final class Pool {
     private static final int MYSQL_LOCK_TIMEOUT = 1205;
     /** PostgreSQL reports it after {@code lock_timeout}, and for {@code NOWAIT}. */
     private static final String LOCK_NOT_AVAILABLE = "55P03";
-    /** From here to Hibernate, through its provider for tenants. */
-    private static final int PROVIDER_FRAMES = 20;
 
-    private final AssentJta jta;
-    private final Resource resource;
+    public final TransactionEngine jta;
+    public final Resource resource;
+    public final Catalog catalog;
+    /** Those that are in use. */
+    final Set<Lease> leases = ConcurrentHashMap.newKeySet();
     private final XADataSource target;
     private final VoteQueries voteQueries;
     private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
     private final AtomicBoolean warnedOfDriver = new AtomicBoolean();
     private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
 
-    Pool(AssentJta jta, Resource resource, XADataSource target) {
+    Pool(TransactionEngine jta, Resource resource, XADataSource target) {
         this.jta = jta;
         this.resource = resource;
         this.target = target;
         this.voteQueries = new VoteQueries(resource);
-        resource.catalog = new Catalog(target);
+        this.catalog = new Catalog(target);
     }
 
     public static boolean isIsolationLevel(int level) {
@@ -102,31 +104,26 @@ public final class Pool {
         try {
             step.close();
         } catch (Exception e) {
-            AssentJta.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+            JtaSupport.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
         }
     }
 
     /** A connection for the duration of one branch. */
     public final class Lease {
-        private final GlobalTransaction transaction;
+        public final GlobalTransaction transaction;
+        public final Session session;
+        /** Null unless the branch is at MariaDB or MySQL. */
+        final WriteWatch writeWatch;
         private final ConnectionHandler handler;
         private final Connection connection;
-        private final Session session;
         private final Fence fence;
         private final TableWatch tables;
-        private final StepChecks stepChecks;
-        private final UnlockedReads unlockedReads;
-        /** Null unless the branch is at MariaDB or MySQL. */
-        private final WriteWatch writeWatch;
         private final VoteQueries.Ballot ballot;
         private Branch branch;
         private Savepoints savepoints;
-        /** The application's connection that has chosen the current schema or catalog, or null. */
-        private Connection schemaHandle;
-        private boolean hadSchema;
-        private boolean mayMissTenant = true;
         private boolean hasHiddenWrite;
         private boolean hasLostDeadlock;
+        private boolean lacksFence;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
         /** PostgreSQL: the application has had the driver's objects. The session forgets that when it is released. */
@@ -142,9 +139,7 @@ public final class Pool {
             this.fence = new Fence(session);
             this.ballot = voteQueries.createBallot(session, connection, fence);
             this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
-            this.tables = new TableWatch(jta, session, transaction, resource, writeWatch);
-            this.stepChecks = new StepChecks(jta, session, tables, transaction, resource);
-            this.unlockedReads = new UnlockedReads(jta.doubtPolicy(), session, resource, tables);
+            this.tables = jta.diagnostics().watchBranch(this);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -156,7 +151,7 @@ public final class Pool {
             borrowed.close(); // an enlisted connection stays out of the pool
             handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
             session.join(this);
-            resource.leases.add(this);
+            leases.add(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
             savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
             if (isolation != null && session.isPostgresql()) {
@@ -179,6 +174,21 @@ public final class Pool {
             }
         }
 
+        /** Makes {@link #serverId} known, if it may hold locks. */
+        void identifySession() {
+            try {
+                if (lacksFence && !released) {
+                    protect(null);
+                }
+            } catch (SQLException e) { // the transaction is aborted, which its vote reports
+                JtaSupport.LOG.log(Level.DEBUG, "Cannot identify a session of " + resource.name(), e);
+            }
+        }
+
+        public Pool pool() {
+            return Pool.this;
+        }
+
         /** The application gets one of the driver's objects. */
         void noteExposure() throws SQLException {
             protect(null);
@@ -187,7 +197,7 @@ public final class Pool {
         }
 
         /** PostgreSQL: the fence takes the snapshot, also for a guard row or for one of the driver's objects. */
-        boolean hasFence() {
+        public boolean hasFence() {
             return fence.backend() != 0;
         }
 
@@ -196,12 +206,16 @@ public final class Pool {
             return session.isPostgresql() && !voting && fence.isCarried() ? fence : null;
         }
 
-        Object execute(String sql, Statement statement, Session.Execution<Object, Throwable> execution) throws Throwable {
-            protect(sql);
+        Object execute(String sql, Statement statement, ServerSession.Execution<Object, Throwable> execution) throws Throwable {
             Completion completion = transaction.completion;
-            GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
+            GlobalTransaction request = jta.findSuspendedRequest(transaction);
             boolean mayDeadlock = request != null || completion.spansServices()
                     || completion.step() != null && completion.step().caller() != null;
+            if (mayDeadlock || !SqlText.of(sql).isPlain) {
+                protect(sql);
+            } else { // a plain statement cannot commit, so the fence can wait
+                lacksFence = true;
+            }
             LockWatch watch = mayDeadlock && OwnSql.find() != OwnSql.GUARD && (session.isPostgresql() || session.isMysql())
                     ? new LockWatch(jta, target, this, completion, request) : null;
             try (watch) {
@@ -212,11 +226,7 @@ public final class Pool {
                     writeWatch.startCounting();
                 }
                 if (!voting && OwnSql.find() != OwnSql.GUARD) {
-                    checkTenant(sql);
-                    stepChecks.prepareStatement(sql);
-                    if ((completion.isNested() || completion.step() != null) && isKnownProduct() && OwnSql.find() == null) {
-                        unlockedReads.prepareStatement(sql, completion.step());
-                    }
+                    tables.prepareStatement(sql);
                 }
                 Object result = execution.run();
                 boolean hasCount = Boolean.FALSE.equals(result) && Jdbc.startsWithWrite(sql) && sql.indexOf(';') < 0;
@@ -227,12 +237,9 @@ public final class Pool {
                 return result;
             } catch (SQLException e) {
                 noteStatement(sql, null, e);
-                if (session.isMysql() && BulkInserts.mayHaveUndoneWrites(session.driver, e)) {
-                    jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
-                }
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
-                            + "transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION, e));
+                            + "transaction can only roll back", Fence.INVALID_TERMINATION, e));
                     release(false);
                     throw refusal;
                 }
@@ -271,9 +278,7 @@ public final class Pool {
 
         private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
             if (!voting && OwnSql.find() != OwnSql.GUARD) {
-                tables.noteStatement(sql, result);
-                tables.noteError(error);
-                stepChecks.noteStatement(sql, error);
+                tables.noteStatement(sql, result, error);
                 if (error == null && OwnSql.find() == null && !savepoints.mayExist()) { // its own may be meant to undo a write
                     markWrite(sql, result);
                 }
@@ -298,7 +303,7 @@ public final class Pool {
         /** An only writer that the cluster knows must prepare, so the server counts the writes of a query's functions. */
         private boolean mayHideOnlyWrite(String sql) {
             return transaction.completion.isKnown() && !voting && !transaction.completion.spansServices()
-                    && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && TableWatch.mayCallFunction(sql)
+                    && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && SqlText.of(sql).mayCallFunction()
                     && !StatementWatch.needsNeighbour(sql);
         }
 
@@ -322,61 +327,13 @@ public final class Pool {
         /** The application wants its work undone, so that work must never commit. */
         SQLException refuseRollback() {
             return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name()
-                    + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
+                    + ", the transaction can only roll back", Fence.INVALID_TERMINATION));
         }
 
-        /** A program may catch {@code refusal} and carry on, so only {@code assent.strict=all} dooms the transaction. */
+        /** A program may catch {@code refusal} and carry on, so only the diagnostics doom the transaction. */
         SQLException refuseCommit(SQLException refusal) {
-            jta.reportDoubt(DoubtfulWork.REFUSED_COMMITS, "the application has tried to commit at " + resource.name() + " within "
-                    + "a JTA transaction. That was refused, but Spring commits the work so far if a checked exception ends the "
-                    + "method. Remove that commit, or call its code, such as MySQLMaxValueIncrementer, with NOT_SUPPORTED");
+            jta.diagnostics().report(Diagnostics.Finding.REFUSED_COMMIT, resource.name());
             return refusal;
-        }
-
-        void noteSchema(Connection handle, Object name) throws SQLException {
-            schemaHandle = session.isInitialSchema(name) ? null : handle;
-            if (schemaHandle != null && !hadSchema && tables.countStatements() > 0
-                    && Jdbc.isCalledBy(PROVIDER_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate."))) {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name()
-                        + " has run before Hibernate chose its tenant's schema, which under JTA happens only at Hibernate's "
-                        + "first use. If it is meant for the tenant, give it a data source that chooses the schema");
-            }
-            hadSchema |= schemaHandle != null;
-        }
-
-        private void checkTenant(String sql) throws SQLException {
-            if (mayMissTenant && resource.tenantTables.hasProvider() && !mayHaveChangedSchema() && OwnSql.find() == null) {
-                mayMissTenant = resource.tenantTables.checkStatement(UnseenWrites.listWords(sql), session.driver,
-                        session.findInitialSchema(), jta.doubtPolicy());
-            }
-        }
-
-        /** Another pool would have reset the connection when it was closed. */
-        void checkSchema() throws SQLException {
-            if (schemaHandle != null && schemaHandle.isClosed() && OwnSql.find() != OwnSql.GUARD) {
-                jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " uses the schema or catalog "
-                        + "of a closed connection, because a transaction has only one. Restore it before close()");
-            }
-        }
-
-        StepChecks stepChecks() {
-            return stepChecks;
-        }
-
-        boolean mayHaveChangedSchema() {
-            return session.mayHaveChangedSchema();
-        }
-
-        void reportClosedTransaction() {
-            jta.doubtPolicy().doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name()
-                    + " is closed after setAutoCommit(false) and a write. Within a JTA transaction or a joined request, that "
-                    + "does not roll back. To discard the write, use a savepoint; otherwise remove setAutoCommit()");
-        }
-
-        void reportJdbiTransaction() {
-            jta.reportListedDoubt(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi runs a transaction at " + resource.name() + " within a "
-                    + "JTA transaction, and so does not roll back. If its exception is caught, its writes commit. Let the "
-                    + "exception pass, or use a savepoint");
         }
 
         public TableWatch tables() {
@@ -409,9 +366,7 @@ public final class Pool {
             if (crossing == Savepoints.Crossing.NONE) {
                 return;
             } else if (crossing == Savepoints.Crossing.WRITE) {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "a rollback to a savepoint at "
-                        + resource.name() + " cannot undo the write to another database that followed that savepoint. Set a "
-                        + "savepoint in each database, and roll back to both");
+                jta.diagnostics().report(Diagnostics.Finding.CROSSED_SAVEPOINT, resource.name());
                 return;
             }
             String call = crossing == Savepoints.Crossing.STEP ? "step" : "request to another service";
@@ -420,7 +375,7 @@ public final class Pool {
             if (crossing == Savepoints.Crossing.STEP || jta.isStrict() || transaction.completion.step() != null) {
                 throw new AssentException("CONFLICT", reason, null);
             } else if (!warnedOfSavepoint.getAndSet(true)) {
-                AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this in {0}: {1}", transaction, reason);
+                JtaSupport.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this in {0}: {1}", transaction, reason);
             }
         }
 
@@ -477,7 +432,7 @@ public final class Pool {
         }
 
         /** Whether the library knows the database's SQL. */
-        boolean isKnownProduct() {
+        public boolean isKnownProduct() {
             return session.isPostgresql() || session.isMysql();
         }
 
@@ -508,16 +463,12 @@ public final class Pool {
             Vote vote = determineVote(guard, xid, name);
             if (vote == Vote.READ && transaction.completion.isNested() && tables.holdsExplicitLock()) {
                 if (branch.id.isLocal()) {
-                    tables.reportLock();
+                    jta.diagnostics().report(Diagnostics.Finding.BRIEF_LOCK, resource.name());
                 } else {
                     vote = Vote.WROTE; // a prepared branch keeps the lock until the caller's end
                 }
             }
-            if (vote == Vote.READ && transaction.completion.isNested() || vote == Vote.READ_SERIALIZABLE) {
-                tables.checkNotifications("a branch without a write");
-            }
-            stepChecks.verify(vote == Vote.WROTE);
-            tables.verify(vote == Vote.WROTE);
+            tables.noteVote(vote);
             return vote;
         }
 
@@ -534,7 +485,7 @@ public final class Pool {
             checkSavepoints();
             if (!onlyRead && transaction.completion.isNested() && session.isMysql() && tables.hasIrreversibleChanges()) {
                 String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, reason + ". Use InnoDB");
+                Warnings.JTA.logOnce("In a joined request, {0}. Use InnoDB", reason);
                 transaction.completion.children().recordOutsideWrite(reason);
             }
             if (countsAsWriter()) {
@@ -555,14 +506,7 @@ public final class Pool {
             if (jta.isStrict() || transaction.completion.step() != null) {
                 throw new SQLException(reason, "25000");
             } else if (!warnedOfBatch.getAndSet(true)) {
-                AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
-            }
-        }
-
-        /** Before a rollback. A vote has reported the same. */
-        void explainRollback() {
-            if (!voting && !released) {
-                tables.explainRollback();
+                JtaSupport.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
             }
         }
 
@@ -580,26 +524,15 @@ public final class Pool {
                 known = false;
             }
             if (!known && exposed && !warnedOfDriver.getAndSet(true)) {
-                AssentJta.LOG.log(Level.WARNING, "Transaction {0} is rolled back, but it has used an unwrapped connection at "
+                JtaSupport.LOG.log(Level.WARNING, "Transaction {0} is rolled back, but it has used an unwrapped connection at "
                         + "{1}. If that has run a ROLLBACK in SQL, later statements may have been committed", transaction,
                         resource.name());
             }
             return fence.isLost();
         }
 
-        VoteQueries.Ballot ballot() {
+        public VoteQueries.Ballot ballot() {
             return ballot;
-        }
-
-        /** MariaDB and MySQL: whether the application has made it a branch in AT mode. It costs a round trip. */
-        boolean detectMysqlAt() throws SQLException {
-            try (PreparedStatement statement = session.isMysql()
-                    ? session.driver.prepareStatement("select 1 from dual where @assent_at_xid is not null") : null) {
-                if (statement != null && session.run(statement, statement::executeQuery).next()) {
-                    tables.noteAtBranch();
-                }
-                return statement != null && tables.hasCalledAt();
-            }
         }
 
         boolean isVoting() {
@@ -638,7 +571,7 @@ public final class Pool {
                 return;
             }
             released = true;
-            resource.leases.remove(this);
+            leases.remove(this);
             if (!reusable) {
                 discard(handler);
             }

@@ -1,9 +1,9 @@
 package assent.jta.internal.engine;
 
-import assent.jta.AssentJta;
 import assent.jta.internal.FixedDataSource;
 import assent.jta.internal.GivenXaDataSource;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Resource;
 import io.agroal.api.AgroalDataSource;
 import io.agroal.api.AgroalDataSourceListener;
@@ -40,7 +40,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
     private static final Duration ACQUISITION_TIMEOUT = Duration.ofSeconds(30);
     private static final long RESERVE_POLL_MS = 5;
 
-    private final AssentJta jta;
+    private final TransactionEngine jta;
     private final String name;
     private final Pool pool;
     private final int maxSize;
@@ -49,7 +49,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
     private final AgroalDataSource agroal;
     private final Map<Session, ConnectionHandler> borrowed = new ConcurrentHashMap<>();
 
-    public PoolDataSource(AssentJta jta, Resource resource, XADataSource target, int maxSize) {
+    public PoolDataSource(TransactionEngine jta, Resource resource, XADataSource target, int maxSize) {
         this.jta = jta;
         this.name = resource.name();
         this.pool = new Pool(jta, resource, target);
@@ -64,7 +64,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
                         .connectionValidator(ConnectionValidator.defaultValidatorWithTimeout(5))
                         .exceptionSorter(PoolDataSource::isFatal)
                         .connectionFactoryConfiguration(f -> f.connectionProviderClass(GivenXaDataSource.class)));
-        this.agroal = GivenXaDataSource.with(Session.wrap(target, jta, resource),
+        this.agroal = GivenXaDataSource.with(Session.wrap(target, jta, pool),
                 () -> new io.agroal.pool.DataSource(configuration.get(), new ReturnListener()));
     }
 
@@ -191,18 +191,18 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
         return agroal.getConnection(user, password);
     }
 
-    /** Also unwraps the {@link AssentJta} whose transactions the connections join. */
+    /** Also unwraps the {@link TransactionEngine} whose transactions the connections join. */
     @Override
     public <T> T unwrap(Class<T> type) throws SQLException {
         if (!isWrapperFor(type)) {
             throw new SQLException("the pool of " + name + " does not wrap a " + type.getName());
         }
-        return type.cast(type == AssentJta.class ? jta : this);
+        return type.cast(type == jta.getClass() ? jta : this);
     }
 
     @Override
     public boolean isWrapperFor(Class<?> type) {
-        return type == AssentJta.class || type.isInstance(this);
+        return type == jta.getClass() || type.isInstance(this);
     }
 
     @Override
@@ -261,7 +261,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
             try {
                 session.reset();
             } catch (SQLException | RuntimeException | Error e) {
-                AssentJta.LOG.log(Level.DEBUG, "Cannot reset a connection of " + name, e);
+                JtaSupport.LOG.log(Level.DEBUG, "Cannot reset a connection of " + name, e);
                 pool.discard(handler);
             }
         }

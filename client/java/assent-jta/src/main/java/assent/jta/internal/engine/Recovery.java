@@ -2,7 +2,7 @@ package assent.jta.internal.engine;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.BranchId;
 import assent.jta.internal.cluster.Resource;
 import assent.jta.internal.engine.Branch.Ending;
@@ -108,7 +108,7 @@ public final class Recovery {
                 resource.connector().connect(xa -> scan(resource, registration.path("tag").asText(), xa, awaited));
             }
         } catch (Exception e) {
-            AssentJta.LOG.log(Level.WARNING, "Cannot recover {0} now: {1}", resource.name(), e);
+            JtaSupport.LOG.log(Level.WARNING, "Cannot recover {0} now: {1}", resource.name(), e);
         }
     }
 
@@ -157,7 +157,7 @@ public final class Recovery {
         if (decision.equals("COMMIT") && ending == Ending.PENDING && branch.hasFailedForGood(isRepeated)) {
             ending = Ending.UNVERIFIED;
         }
-        AssentJta.LOG.log(ending == Ending.AS_DECIDED ? Level.INFO : Level.WARNING, "{0} of {1}: {2}", decision, branch,
+        JtaSupport.LOG.log(ending == Ending.AS_DECIDED ? Level.INFO : Level.WARNING, "{0} of {1}: {2}", decision, branch,
                 ending == Ending.AS_DECIDED ? "done" : ending + ", " + branch.error());
         if (ending == Ending.PENDING) {
             return false;

@@ -5,39 +5,27 @@ import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
 import assent.client.internal.OwnSql;
-import assent.client.internal.Replays;
-import assent.client.internal.RollbackWarnings;
-import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.jta.internal.TenantTables;
+import assent.jta.internal.SqlText;
 import assent.jta.internal.WriteRule;
-import assent.jta.internal.cluster.Resource;
 import assent.jta.internal.sql.Fence;
 import assent.jta.internal.sql.LatestReads;
 import assent.jta.internal.sql.Scripts;
+import assent.jta.internal.sql.ServerSession;
 import assent.jta.internal.sql.ServerWrites;
 import assent.jta.internal.sql.StatementWatch;
-import java.io.IOException;
-import java.lang.System.Logger.Level;
-import java.lang.reflect.Field;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
-import java.net.Socket;
-import java.sql.Array;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -48,10 +36,9 @@ import javax.sql.XADataSource;
  * One database session, between the pool and the driver. It observes the borrower's calls, so that it can cancel the
  * running statement, protect a branch, and restore the session's state for the next borrower.
  */
-public final class Session implements InvocationHandler {
+public final class Session extends ServerSession implements InvocationHandler {
     static final String ONLY_MANAGER =
             "this connection takes part in a JTA transaction, which only its transaction manager may end";
-    public static final String INVALID_TRANSACTION_TERMINATION = "2D000";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
             + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
     private static final Set<String> ROW_WRITES = Set.of("insertRow", "updateRow", "deleteRow");
@@ -64,167 +51,44 @@ public final class Session implements InvocationHandler {
     /** What Agroal calls between two branches, apart from the auto-commit mode. None of it can begin a transaction. */
     private static final Set<String> POOL_CALLS =
             Set.of("getWarnings", "clearWarnings", "isValid", "isClosed", "hashCode", "toString", "close", "abort");
-    private static final long CANCEL_WAIT_MS = 5000;
-    private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
 
-    /** The driver's connection. */
-    public final Connection driver;
-    private final AssentJta jta;
-    private final Resource resource;
+    private final TransactionEngine jta;
+    private final Pool pool;
     private final WriteRule outsideRule;
     private final Map<Method, Object[]> restorations = new HashMap<>();
     private final Set<Statement> unsentBatches = Collections.newSetFromMap(new IdentityHashMap<>());
-    private String product;
-    private String catalog;
-    private Array schemas;
-    private String searchPath;
-    private String role;
-    private long connectionId;
-    private boolean changedBySql;
-    private boolean used;
-    /** Outside a branch. */
-    private boolean hasGuardRow;
-    private boolean opaque;
-    private boolean exposed;
-    private boolean changedSchema;
-    private boolean namedSearchPath;
     private volatile Pool.Lease lease;
-    private volatile Statement running;
-    private volatile boolean cancelled;
-    private boolean broken;
     /**
      * Each change of the auto-commit mode is a round trip on MariaDB and MySQL, and the next borrower is often a branch too. So
      * after a branch the driver's mode stays off until the session is used. Until then this is the mode to report, else null.
      */
     private Boolean deferredAutoCommit;
 
-    /** A call to the driver that runs a statement. */
-    @FunctionalInterface
-    public interface Execution<T, E extends Throwable> {
-        T run() throws E;
-    }
-
-    private Session(Connection driver, AssentJta jta, Resource resource) {
-        this.driver = driver;
+    private Session(Connection driver, TransactionEngine jta, Pool pool) {
+        super(driver);
         this.jta = jta;
-        this.resource = resource;
+        this.pool = pool;
         this.outsideRule = new OutsideRule(jta);
     }
 
     /** Returns a data source whose connections have a session. */
-    static XADataSource wrap(XADataSource target, AssentJta jta, Resource resource) {
+    static XADataSource wrap(XADataSource target, TransactionEngine jta, Pool pool) {
         return createProxy(XADataSource.class, (self, method, args) -> {
             Object result = forward(target, method, args);
-            return result instanceof XAConnection connection ? wrap(connection, jta, resource) : result;
+            return result instanceof XAConnection connection ? wrap(connection, jta, pool) : result;
         });
     }
 
-    private static XAConnection wrap(XAConnection target, AssentJta jta, Resource resource) {
+    private static XAConnection wrap(XAConnection target, TransactionEngine jta, Pool pool) {
         return createProxy(XAConnection.class, (self, method, args) -> {
             Object result = forward(target, method, args);
             return method.getName().equals("getConnection")
-                    ? createProxy(Connection.class, new Session((Connection) result, jta, resource)) : result;
+                    ? createProxy(Connection.class, new Session((Connection) result, jta, pool)) : result;
         });
     }
 
     static Session of(Connection connection) {
         return (Session) Proxy.getInvocationHandler(connection);
-    }
-
-    /** Records the state after the login, unless an earlier borrower has done so. */
-    void recordInitialState() throws SQLException {
-        if (product != null) {
-            return;
-        }
-        product = String.valueOf(driver.getMetaData().getDatabaseProductName());
-        if (isPostgresql()) {
-            try (Statement statement = driver.createStatement(); ResultSet row = statement.executeQuery(
-                    "select current_schemas(false)::text[], current_setting('search_path'), current_setting('role')")) {
-                row.next();
-                schemas = driver.createArrayOf("text", (Object[]) row.getArray(1).getArray());
-                searchPath = row.getString(2);
-                role = row.getString(3);
-            }
-            driver.getCatalog(); // pgjdbc remembers it, and could not ask in a transaction that has failed
-        } else if (isMysql()) {
-            Replays.check(driver.getMetaData().getURL());
-            try (Statement statement = driver.createStatement();
-                    ResultSet row = statement.executeQuery("select database(), connection_id()")) {
-                row.next();
-                catalog = row.getString(1);
-                connectionId = row.getLong(2);
-            }
-        }
-    }
-
-    public boolean isPostgresql() {
-        return "PostgreSQL".equals(product);
-    }
-
-    public boolean isMysql() {
-        return "MariaDB".equals(product) || "MySQL".equals(product);
-    }
-
-    /** MariaDB and MySQL: the database after the login, or null. */
-    public String initialCatalog() {
-        return catalog;
-    }
-
-    /** PostgreSQL's setting, which is {@code none} for the role of the login. */
-    public String initialRole() {
-        return role;
-    }
-
-    /** MariaDB and MySQL: the server's id of this session. */
-    long connectionId() {
-        return connectionId;
-    }
-
-    /** PostgreSQL: the server has reported these settings, which a function may have changed. */
-    public void recordSettings(String currentSearchPath, String currentRole) {
-        changedSchema |= !currentSearchPath.equals(searchPath);
-        changedBySql |= changedSchema || !currentRole.equals(role);
-    }
-
-    /** PostgreSQL: the schemas of the search path after the login. */
-    public Array initialSchemas() {
-        return schemas;
-    }
-
-    /** The first of those, or at MariaDB and MySQL the database; or null. */
-    String findInitialSchema() throws SQLException {
-        return schemas == null ? catalog : (String) Arrays.stream((Object[]) schemas.getArray()).findFirst().orElse(null);
-    }
-
-    /** Whether the borrower has run a statement, or has had access to the driver's connection. */
-    boolean isUsed() {
-        return used;
-    }
-
-    /** Whether the borrower could have ended the transaction in a way that this class does not see. */
-    public boolean isOpaque() {
-        return opaque;
-    }
-
-    /** Whether the borrower has had access to one of the driver's objects. */
-    public boolean isExposed() {
-        return exposed;
-    }
-
-    /** Whether the borrower has chosen a search path or database. */
-    public boolean hasChangedSchema() {
-        return changedSchema;
-    }
-
-    /** The same, but also for the current transaction only. */
-    boolean mayHaveChangedSchema() {
-        return changedSchema || namedSearchPath;
-    }
-
-    /** Whether this argument of {@code setCatalog} or {@code setSchema} returns to the state after the login. */
-    boolean isInitialSchema(Object name) throws SQLException {
-        return name == null || name.equals(catalog)
-                || schemas != null && Arrays.asList((Object[]) schemas.getArray()).contains(name);
     }
 
     /** Whether the borrower has added statements to a batch and not executed it. */
@@ -261,57 +125,10 @@ public final class Session implements InvocationHandler {
         unsentBatches.clear();
         changedBySql = false;
         used = false;
-        hasGuardRow = false;
         opaque = false;
         exposed = false;
         changedSchema = false;
         namedSearchPath = false;
-    }
-
-    /** Refuses all further statements. Returns whether one is still running. */
-    boolean refuseStatements() {
-        cancelled = true;
-        return running != null;
-    }
-
-    /** Ends the running statement at the server, which does not notice a closed socket while it waits for a lock. */
-    void cancel() {
-        cancelled = true;
-        Thread canceller = AssentJta.daemons("cancel").newThread(() -> {
-            try {
-                do { // a cancellation that overtakes its statement has no effect
-                    sendCancellation();
-                    LockSupport.parkNanos(running == null ? 0 : CANCEL_REPEAT_NS);
-                } while (running != null && !driver.isClosed());
-            } catch (SQLException | ReflectiveOperationException | RuntimeException e) {
-                AssentJta.LOG.log(Level.DEBUG, "Cannot cancel a statement", e);
-            }
-        });
-        canceller.start();
-        try {
-            canceller.join(CANCEL_WAIT_MS);
-        } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-        }
-        closeMariadbSocket();
-    }
-
-    /** That driver's {@code abort()} of an XA connection waits for the thread that is reading from it. */
-    private void closeMariadbSocket() {
-        try {
-            if (isMariadbDriver()) {
-                Object client = driver.getClass().getMethod("getClient").invoke(driver);
-                Field socket = client.getClass().getDeclaredField("socket");
-                socket.setAccessible(true);
-                ((Socket) socket.get(client)).close();
-            }
-        } catch (ReflectiveOperationException | IOException | RuntimeException e) {
-            AssentJta.LOG.log(Level.DEBUG, "Cannot close the socket of a connection", e);
-        }
-    }
-
-    private boolean isMariadbDriver() {
-        return driver.getClass().getName().equals("org.mariadb.jdbc.Connection");
     }
 
     @Override
@@ -320,10 +137,8 @@ public final class Session implements InvocationHandler {
         Pool.Lease branch = lease;
         if (name.equals("equals")) {
             return self == args[0];
-        } else if (args != null && args[0] == AssentJta.class) {
+        } else if (args != null && args[0] == jta.getClass()) {
             return name.equals("unwrap") ? jta : Boolean.TRUE;
-        } else if (args != null && args[0] == TenantTables.class) {
-            return name.equals("unwrap") ? resource.tenantTables : Boolean.TRUE;
         } else if (deferredAutoCommit != null && name.endsWith("etAutoCommit")) {
             deferredAutoCommit = args == null ? deferredAutoCommit : (Boolean) args[0];
             return deferredAutoCommit;
@@ -351,9 +166,6 @@ public final class Session implements InvocationHandler {
         Fence carried = prepared != null && branch != null ? branch.findCarriedFence() : null;
         Object result = carried != null ? driver.prepareStatement(Fence.prependDeclaration(prepared))
                 : forward(driver, method, args);
-        if (hasGuardRow) {
-            jta.framework().workerWrites().noteCall(null, name, args);
-        }
         if (result instanceof Statement statement && !name.equals("unwrap")) {
             int concurrency = prepared == null ? 1 : 2;
             boolean updatable = args != null && args.length > concurrency
@@ -395,10 +207,6 @@ public final class Session implements InvocationHandler {
             if (outside) {
                 outsideRule.noteWrite();
             }
-            if (outside && lease != null) { // Agroal refuses such a statement
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, "a ResultSet of a suspended "
-                        + "transaction changes a row, which shares the outcome of that one. Run the query in the inner one");
-            }
             return result;
         });
     }
@@ -407,54 +215,6 @@ public final class Session implements InvocationHandler {
     private boolean isOutside(Pool.Lease branch) {
         GlobalTransaction current = jta.activeTransaction();
         return current != null && (branch == null || !branch.belongsTo(current));
-    }
-
-    /** Every statement passes here, so that it can be cancelled, and so that an interruption discards the connection. */
-    public <T, E extends Throwable> T run(Statement statement, Execution<T, E> execution) throws E, SQLException {
-        running = statement;
-        try {
-            if (cancelled) {
-                throw new SQLException("the transaction has timed out", "57014");
-            }
-            return execution.run();
-        } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
-            discard(e);
-            throw e;
-        } finally {
-            running = null;
-        }
-    }
-
-    public void execute(String sql) throws SQLException {
-        try (Statement statement = driver.createStatement()) {
-            run(statement, () -> statement.execute(sql));
-        }
-    }
-
-    /** With {@code autosave}, pgjdbc would run it in a subtransaction, which cannot set the isolation level. */
-    void executeWithoutSavepoint(String sql) throws SQLException {
-        try {
-            Method getter = driver.getClass().getMethod("getAutosave");
-            Method setter = driver.getClass().getMethod("setAutosave", getter.getReturnType());
-            Object mode = getter.invoke(driver);
-            setter.invoke(driver, getter.getReturnType().getField("NEVER").get(null));
-            try {
-                execute(sql);
-            } finally {
-                setter.invoke(driver, mode);
-            }
-        } catch (ReflectiveOperationException e) { // another driver
-            execute(sql);
-        }
-    }
-
-    private void discard(Throwable cause) {
-        broken = true;
-        try {
-            driver.abort(Runnable::run);
-        } catch (SQLException | RuntimeException e) {
-            cause.addSuppressed(e);
-        }
     }
 
     /** The borrower gets one of the driver's objects, whose calls this class does not see. */
@@ -484,43 +244,27 @@ public final class Session implements InvocationHandler {
         }
         if (name.equals("addBatch")) {
             unsentBatches.add(statement);
-        } else if (executes && name.endsWith("Batch")) {
+        } else if (name.endsWith("Batch")) {
             unsentBatches.remove(statement);
         }
         if (!executes) {
             return forward(statement, method, args);
         }
         used = true;
-        hasGuardRow |= branch == null && OwnSql.find() == OwnSql.GUARD;
         ServerWrites.Execution execution = () -> forward(statement, method, args);
         if (branch != null && branch.isVoting()) {
             return branch.execute(text, statement, () -> run(statement, execution::run));
         }
         if (OwnSql.find() != OwnSql.GUARD) {
             jta.checkCaller();
-            jta.unseenWrites().checkEffect(jta.activeTransaction(), text);
         }
+        WriteRule ofThread = jta.diagnostics().prepareStatement(pool, this, branch != null, text);
         Consumer<SQLException> failBranch = branch == null ? null : branch::fail;
         boolean autoCommit = branch == null && driver.getAutoCommit();
         WriteRule rule = isOutside(branch) ? outsideRule : autoCommit ? jta.framework().findAutoCommitRule() : null;
         Execution<Object, Throwable> checked = () -> run(statement,
-                () -> watch.execute(rule, jta.framework().workerWrites(), failBranch, method, text, execution));
-        if (branch != null) {
-            return branch.execute(text, statement, checked);
-        }
-        jta.unseenWrites().checkAlone(resource, this, text);
-        AtCheck.noteAutoCommit(text);
-        return checked.run();
-    }
-
-    /** MariaDB and MySQL, before a prepare. The server's warning covers the entire transaction. */
-    boolean hasIrreversibleChanges() throws SQLException {
-        if (!used) {
-            return false;
-        }
-        execute("savepoint assent_check");
-        execute("rollback to savepoint assent_check");
-        return RollbackWarnings.hasKeptChanges(driver);
+                () -> watch.execute(rule, ofThread, failBranch, method, text, execution));
+        return branch != null ? branch.execute(text, statement, checked) : checked.run();
     }
 
     /**
@@ -529,14 +273,14 @@ public final class Session implements InvocationHandler {
      * would execute a ROLLBACK within a script and commit the rest, so such a script is refused here.
      */
     private void inspect(String sql) throws SQLException {
-        if (sql == null || OwnSql.find() == OwnSql.GUARD) {
+        if (sql == null || SqlText.of(sql).isPlain || OwnSql.find() == OwnSql.GUARD) {
             return;
         }
         Pool.Lease branch = lease;
         Matcher ending = ENDS_TRANSACTION.matcher(sql);
         if (branch != null && (isPostgresql() || isMysql()) && ending.lookingAt()) {
             throw ending.group(1) != null ? branch.refuseRollback()
-                    : branch.refuseCommit(new SQLException(ONLY_MANAGER, INVALID_TRANSACTION_TERMINATION));
+                    : branch.refuseCommit(new SQLException(ONLY_MANAGER, Fence.INVALID_TERMINATION));
         }
         boolean several = sql.indexOf(';') >= 0;
         if (several && branch != null && isPostgresql() && MAY_DISCARD.matcher(sql).find()) {
@@ -584,24 +328,5 @@ public final class Session implements InvocationHandler {
         } else if (changedBySql && catalog != null) {
             execute("use " + quoteMysql(catalog));
         }
-    }
-
-    private void sendCancellation() throws SQLException, ReflectiveOperationException {
-        for (Class<?> type : driver.getClass().getInterfaces()) {
-            if (type.getName().equals("org.postgresql.PGConnection")) { // also reaches COPY, a fetch and the prepare
-                type.getMethod("cancelQuery").invoke(driver);
-                return;
-            }
-        }
-        Statement statement = running;
-        if (isMariadbDriver()) { // also reaches a fetch
-            driver.getClass().getMethod("cancelCurrentQuery").invoke(driver);
-        } else if (statement != null) {
-            statement.cancel();
-        }
-    }
-
-    public static String quoteMysql(String identifier) {
-        return "`" + identifier.replace("`", "``") + "`";
     }
 }

@@ -1,21 +1,23 @@
 package assent.jta.internal.sql;
 
-import assent.jta.AssentJta;
-import assent.jta.internal.engine.Session;
-import assent.jta.internal.engine.UnseenWrites;
+import assent.jta.internal.Jdbc;
+import assent.jta.internal.JtaSupport;
 import java.lang.System.Logger.Level;
+import java.sql.DatabaseMetaData;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.concurrent.atomic.AtomicReference;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
 
@@ -26,6 +28,7 @@ import javax.sql.XADataSource;
 public final class Catalog {
     /** Stands for a statement whose text is unknown, like that of the command with this name. */
     public static final String UNKNOWN = "execute";
+    private static final String UNREADABLE = "its catalog could not be read";
     private static final String PRIVILEGES = "select privilege_type from (select grantee, privilege_type from "
             + "information_schema.user_privileges union all select grantee, privilege_type from "
             + "information_schema.schema_privileges where database() like table_schema) granted "
@@ -49,9 +52,8 @@ public final class Catalog {
     private final XADataSource source;
     /** Those that have caused a reading, since each might have been the name of a new object. */
     private final Set<String> knownWords = ConcurrentHashMap.newKeySet();
+    private final Map<String, Collection<Set<String>>> uniqueKeys = new ConcurrentHashMap<>();
     private final AtomicBoolean isRechecking = new AtomicBoolean();
-    /** The warning that the next recheck gives if it finds an object, or null. */
-    private final AtomicReference<Runnable> spared = new AtomicReference<>();
     private volatile Contents contents;
 
     /** The names are in lower case. {@code cause} says why the database counts as one table, or is null. */
@@ -63,7 +65,7 @@ public final class Catalog {
     }
 
     /** Why these statements may use tables that they do not name, or null. */
-    public String explainHiddenTables(Session session, Collection<String> statements) {
+    public String explainHiddenTables(ServerSession session, Collection<String> statements) {
         if (session.isExposed() || session.hasChangedSchema()) {
             return "the application has unwrapped the connection or chosen a database";
         }
@@ -71,7 +73,7 @@ public final class Catalog {
         for (String sql : statements) {
             String[] parts = sql.toLowerCase(Locale.ROOT).split("'");
             for (int i = 0; i < parts.length; i += 2) { // the others are values
-                UnseenWrites.listWords(parts[i]).stream().filter(word -> !Character.isDigit(word.charAt(0))).forEach(words::add);
+                Jdbc.listWords(parts[i]).stream().filter(word -> !Character.isDigit(word.charAt(0))).forEach(words::add);
             }
         }
         if (words.contains(UNKNOWN)) {
@@ -79,7 +81,7 @@ public final class Catalog {
         }
         Contents known = contents;
         if (knownWords.size() < WORDS_MAX && knownWords.addAll(words) || known == null
-                || System.nanoTime() - known.end > LIFE_NS) {
+                || UNREADABLE.equals(known.cause) || System.nanoTime() - known.end > LIFE_NS) {
             known = readSince(System.nanoTime());
         }
         return known.cause != null ? known.cause : words.stream().filter(known.otherDatabases::contains)
@@ -96,26 +98,46 @@ public final class Catalog {
         return contents.tables.contains(name.toLowerCase(Locale.ROOT));
     }
 
-    /**
-     * Call it after relying on {@link #explainHiddenTables}. No statement names a new trigger or cascading key, so the catalog is
-     * soon read again in the background. {@code warning} runs if it then has such an object, and may be null.
-     */
-    public void recheck(Runnable warning) {
-        spared.compareAndSet(null, warning);
+    /** Call it after relying on {@link #explainHiddenTables}. No statement names a new trigger, so the catalog is read again. */
+    public void recheck() {
         if (isRechecking.compareAndSet(false, true)) {
             long pause = Math.min(LIFE_NS, Math.max(RECHECK_NS, RECHECK_FACTOR * (contents.end - contents.start)));
             CompletableFuture.delayedExecutor(pause, TimeUnit.NANOSECONDS,
-                    task -> AssentJta.daemons("catalog").newThread(task).start()).execute(this::runRecheck);
+                    task -> JtaSupport.daemons("catalog").newThread(task).start()).execute(() -> {
+                        isRechecking.set(false);
+                        readSince(System.nanoTime());
+                    });
         }
     }
 
-    private void runRecheck() {
-        isRechecking.set(false);
-        Runnable warning = spared.getAndSet(null);
-        Contents found = readSince(System.nanoTime());
-        if (warning != null && found.cause != null && !found.tables.isEmpty()) { // a failure proves nothing
-            warning.run();
+    /** Whether these columns, in lower case, include those of a unique index. */
+    public boolean includeKey(ServerSession session, String table, List<String> columns) throws SQLException {
+        if (!uniqueKeys.containsKey(table)) {
+            XAConnection link = session.isMysql() ? source.getXAConnection() : null;
+            try {
+                DatabaseMetaData database = (link == null ? session.driver : link.getConnection()).getMetaData();
+                uniqueKeys.put(table, readKeys(database.getIndexInfo(session.driver.getCatalog(), null, table, true, true),
+                        session.isPostgresql()));
+            } finally {
+                if (link != null) {
+                    link.close();
+                }
+            }
         }
+        return uniqueKeys.get(table).stream().anyMatch(columns::containsAll);
+    }
+
+    private static Collection<Set<String>> readKeys(ResultSet indexes, boolean mayBePartial) throws SQLException {
+        Map<String, Set<String>> keys = new HashMap<>();
+        try (indexes) {
+            while (indexes.next()) {
+                if (!mayBePartial || indexes.getString("FILTER_CONDITION") == null) {
+                    keys.computeIfAbsent(indexes.getString("INDEX_NAME"), same -> new HashSet<>())
+                            .add(String.valueOf(indexes.getString("COLUMN_NAME")).toLowerCase(Locale.ROOT));
+                }
+            }
+        }
+        return keys.values();
     }
 
     /** The threads that have waited for one reading share the next. */
@@ -139,8 +161,8 @@ public final class Catalog {
                 link.close();
             }
         } catch (SQLException e) {
-            AssentJta.LOG.log(Level.DEBUG, "Cannot read the catalog of a database", e);
-            return new Contents(Set.of(), Set.of(), "its catalog could not be read", start, System.nanoTime());
+            JtaSupport.LOG.log(Level.DEBUG, "Cannot read the catalog of a database", e);
+            return new Contents(Set.of(), Set.of(), UNREADABLE, start, System.nanoTime());
         }
     }
 
@@ -159,7 +181,7 @@ public final class Catalog {
             String name = rows.getString(2).toLowerCase(Locale.ROOT);
             if (kind.equals("database")) {
                 databases.add(name);
-            } else if (kind.equals("table") && UnseenWrites.listWords(name).contains(name)) {
+            } else if (kind.equals("table") && Jdbc.listWords(name).contains(name)) {
                 tables.add(name);
             } else if (!name.startsWith("assent_")) {
                 cause = "it has the " + kind + " " + name + (kind.equals("table") ? ", whose name is not one word" : "");

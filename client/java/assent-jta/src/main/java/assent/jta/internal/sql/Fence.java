@@ -2,7 +2,6 @@ package assent.jta.internal.sql;
 
 import assent.client.internal.OwnSql;
 import assent.jta.internal.Jdbc;
-import assent.jta.internal.engine.Session;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -14,6 +13,7 @@ import java.util.regex.Pattern;
  * The cursor disappears with its transaction, so its absence shows that the application has ended that transaction.
  */
 public final class Fence {
+    public static final String INVALID_TERMINATION = "2D000";
     private static final String NO_COMMIT = "only the transaction manager commits this transaction";
     private static final String DECLARE = "declare assent_fence cursor with hold for select pg_catalog.current_setting('"
             + NO_COMMIT + "'); select pg_catalog.pg_backend_pid()";
@@ -25,12 +25,12 @@ public final class Fence {
     private static final Pattern MAY_PRECEDE = Pattern.compile("(?=" + Jdbc.LEADING + "(?:set|lock|show|begin|start)\\b)"
             + "(?is)(?!.*\\b(?:commit|end|rollback|abort|prepare|savepoint)\\b)");
 
-    private final Session session;
+    private final ServerSession session;
     private boolean declared;
     private boolean lost;
     private volatile long backend;
 
-    public Fence(Session session) {
+    public Fence(ServerSession session) {
         this.session = session;
     }
 

@@ -1,6 +1,5 @@
 package assent.jta.internal.sql;
 
-import assent.jta.internal.engine.Session;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -25,12 +24,12 @@ final class GuardTables {
     private volatile long checkDue = System.nanoTime();
 
     /** The leader finds the table of a MariaDB database or of the schema {@code public} by its plain name. */
-    static String nameForLeader(Session session, String table) {
+    static String nameForLeader(ServerSession session, String table) {
         return !session.isPostgresql() || table.startsWith("\"public\".") ? GUARD_TABLE : table.replace("\"", "");
     }
 
     /** For the role that has voted, or with null for that of the login. Null if there is none to write. */
-    String find(Session session, Connection connection, String role) throws SQLException {
+    String find(ServerSession session, Connection connection, String role) throws SQLException {
         if (System.nanoTime() - checkDue >= 0) {
             tables.clear();
             checkDue = System.nanoTime() + CHECK_NS;
@@ -40,7 +39,7 @@ final class GuardTables {
         if (table == null) {
             String catalog = session.initialCatalog();
             table = Optional.ofNullable(session.isPostgresql() ? findOnPostgresql(session, connection, writer)
-                    : catalog == null ? null : Session.quoteMysql(catalog) + "." + GUARD_TABLE);
+                    : catalog == null ? null : ServerSession.quoteMysql(catalog) + "." + GUARD_TABLE);
             tables.put(writer, table);
         }
         return table.orElse(null);
@@ -57,7 +56,7 @@ final class GuardTables {
     }
 
     /** A refused insert would abort the branch. The leader accepts only names that need no quotes. */
-    private static String findOnPostgresql(Session session, Connection connection, String writer) throws SQLException {
+    private static String findOnPostgresql(ServerSession session, Connection connection, String writer) throws SQLException {
         try (PreparedStatement statement = connection.prepareStatement(FIND_GUARD_SCHEMA)) {
             statement.setString(1, writer);
             statement.setArray(2, session.initialSchemas());

@@ -1,8 +1,7 @@
 package assent.jta.internal.sql;
 
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Resource;
-import assent.jta.internal.engine.Session;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -38,13 +37,13 @@ final class IdentityCheck {
         }
         Finding finding = compare(connection, catalog, identity);
         if (finding == Finding.UNKNOWN && !warned.getAndSet(true)) {
-            AssentJta.LOG.log(Level.WARNING, "Cannot verify that the pool {0} leads to the registered database. Grant its user "
-                    + "SELECT on {1}.{2}", resource.name(), Session.quoteMysql(catalog), TABLE);
+            JtaSupport.LOG.log(Level.WARNING, "Cannot verify that the pool {0} leads to the registered database. Grant its user "
+                    + "SELECT on {1}.{2}", resource.name(), ServerSession.quoteMysql(catalog), TABLE);
         }
         if (finding == Finding.DIFFERENT && !isOnServer(connection, identity)) {
             resource.forgetRegistration(); // an operator may correct it
             throw new SQLException("this connection is to another database than the one that is registered as " + resource.name()
-                    + ", so the cluster could not finish a branch: " + Session.quoteMysql(catalog) + "." + TABLE
+                    + ", so the cluster could not finish a branch: " + ServerSession.quoteMysql(catalog) + "." + TABLE
                     + " does not have the identity " + identity + ". Correct the URL or the registration", "42000");
         }
         passed = registration;
@@ -69,7 +68,7 @@ final class IdentityCheck {
 
     private static Finding compare(Connection connection, String catalog, String identity) throws SQLException {
         try (Statement statement = connection.createStatement(); ResultSet row = statement.executeQuery(
-                "select identity from " + Session.quoteMysql(catalog) + "." + TABLE + " where id = 1")) {
+                "select identity from " + ServerSession.quoteMysql(catalog) + "." + TABLE + " where id = 1")) {
             return row.next() && identity.equals(row.getString(1)) ? Finding.SAME : Finding.DIFFERENT;
         } catch (SQLException e) {
             return switch (e.getErrorCode()) {

@@ -1,6 +1,6 @@
 package assent.jta.internal.sql;
 
-import assent.jta.internal.engine.Session;
+import assent.jta.internal.SqlText;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -20,7 +20,7 @@ public final class Savepoints {
     private static final Pattern MAY_SET = Pattern.compile("(?i)savepoint|\\b(?:call|execute)\\b");
     private static final Pattern SETS = Pattern.compile("(?i)\\s*savepoint\\b");
 
-    private final Session session;
+    private final ServerSession session;
     private final String xid;
     private final String name;
     /** MariaDB and MySQL: null if there is no guard table that may be written. */
@@ -34,15 +34,19 @@ public final class Savepoints {
     private long rollbacks;
     private Crossing crossing = Crossing.NONE;
 
-    public Savepoints(Session session, String xid, String branch) {
+    public Savepoints(ServerSession session, String xid, String branch) {
         this.session = session;
-        this.table = session.initialCatalog() == null ? null : Session.quoteMysql(session.initialCatalog()) + ".assent_branch";
+        this.table = session.initialCatalog() == null ? null : ServerSession.quoteMysql(session.initialCatalog())
+                + ".assent_branch";
         this.xid = xid;
         this.name = "savepoints-" + branch;
     }
 
     /** Call it before a statement of the application, and with null when it gets the driver's connection. */
     public void noteStatement(String sql) {
+        if (SqlText.of(sql).isPlain) {
+            return;
+        }
         mayExist = mayExist || (session.isPostgresql() || session.isMysql()) && (sql == null || MAY_SET.matcher(sql).find());
         awaitsWrite = awaitsWrite || mayExist && sql != null && SETS.matcher(sql).lookingAt();
     }

@@ -9,6 +9,7 @@ import java.util.function.UnaryOperator;
 /** Not part of the API. Lets PostgreSQL, MariaDB or MySQL say whether a statement writes, as a query does through a function. */
 public final class ServerWrites {
     public static final String READ_ONLY_TRANSACTION = "25006";
+    private static final String ACTIVE_TRANSACTION = "25001";
     private static final String POSTGRESQL_COUNT = "select 0, (pg_current_xact_id_if_assigned() is not null)::int";
     /** These counters include the statements of routines and triggers. */
     private static final String MYSQL_COUNT = "show session status where variable_name in ('Com_insert', 'Com_insert_select', "
@@ -48,10 +49,27 @@ public final class ServerWrites {
         return sum;
     }
 
-    /** In auto-commit mode. If the statement writes, the server refuses it, and {@code refusal} gets that error. */
+    /** In auto-commit mode, before {@link #runReadOnly}. False if the application has begun a transaction in SQL. */
+    boolean beginReadOnly() throws SQLException {
+        if (isPostgresql && hasPostgresqlTransaction()) {
+            return false;
+        }
+        try { // START TRANSACTION would release the locks of LOCK TABLES
+            execute(isPostgresql ? "start transaction read only" : "set transaction read only");
+            return true;
+        } catch (SQLException e) {
+            if (!ACTIVE_TRANSACTION.equals(e.getSQLState())) {
+                throw e;
+            }
+            return false;
+        }
+    }
+
+    /** If the statement writes, the server refuses it, and {@code refusal} gets that error. */
     Object runReadOnly(Execution execution, UnaryOperator<SQLException> refusal) throws Throwable {
-        try {
-            return runInTransaction("start transaction read only", execution);
+        try { // PostgreSQL rolls a failed transaction back at its commit
+            return runBefore(isPostgresql ? "commit" : "set transaction read " + (connection.isReadOnly() ? "only" : "write"),
+                    execution);
         } catch (SQLException e) {
             throw READ_ONLY_TRANSACTION.equals(e.getSQLState()) ? refusal.apply(e) : e;
         }
@@ -71,23 +89,28 @@ public final class ServerWrites {
         }
     }
 
-    Object runInTransaction(String begin, Execution execution) throws Throwable {
-        try (Statement control = connection.createStatement()) {
-            control.execute(begin);
-            Object result;
-            try {
-                result = execution.run();
-            } catch (SQLException e) {
-                if (!connection.isClosed()) {
-                    control.execute("rollback");
-                }
-                throw e;
-            }
-            control.execute("commit");
-            return result;
+    /** PostgreSQL, outside a transaction. */
+    Object runInTransaction(Execution execution) throws Throwable {
+        execute("start transaction");
+        return runBefore("commit", execution);
+    }
+
+    private Object runBefore(String end, Execution execution) throws Throwable {
+        try {
+            return execution.run();
         } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
             connection.abort(Runnable::run);
             throw e;
+        } finally {
+            if (!connection.isClosed()) {
+                execute(end);
+            }
+        }
+    }
+
+    private void execute(String sql) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            statement.execute(sql);
         }
     }
 }

@@ -1,8 +1,8 @@
 package assent.jta.internal.sql;
 
+import assent.jta.internal.GuardedThread;
 import assent.jta.internal.Jdbc;
-import assent.jta.internal.LastValue;
-import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.SqlText;
 import assent.jta.internal.WriteRule;
 import assent.jta.internal.sql.ServerWrites.Execution;
 import java.lang.reflect.Method;
@@ -17,8 +17,6 @@ import java.util.regex.Pattern;
 /** Not part of the API. Applies {@link WriteRule}s to one statement of the application, whatever its pool. */
 public final class StatementWatch {
     private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "(?:\\(|(?:select|with|values)\\b)");
-    private static final Pattern CONTROL = Pattern.compile(Jdbc.LEADING
-            + "(?:set|reset|show|use|lock|unlock|begin|start|savepoint|release|rollback|commit|end|listen)\\b(?!.*;\\s*\\S)");
     /** These functions of MariaDB and MySQL describe the session's previous statement, which a count would replace. */
     private static final Pattern NEEDS_NEIGHBOUR = Pattern.compile("(?i)found_rows|row_count");
 
@@ -37,11 +35,6 @@ public final class StatementWatch {
         this.statement = statement;
     }
 
-    /** Whether it only controls the session or its transaction. */
-    public static boolean isControl(String sql) {
-        return sql != null && CONTROL.matcher(sql).lookingAt();
-    }
-
     /** Whether a count of writes before or after it could change its result, or that of the next statement. */
     public static boolean needsNeighbour(String sql) {
         return NEEDS_NEIGHBOUR.matcher(sql).find();
@@ -50,25 +43,34 @@ public final class StatementWatch {
     /**
      * Runs an {@code execute} method of the statement.
      *
-     * @param rule that of the connection, or null if it may write; {@code workers} has that of the thread
+     * @param rule that of the connection, or null if it may write
+     * @param ofThread the same for the thread
      * @param failBranch makes the connection's JTA transaction rollback-only; null if it has none
      */
-    public Object execute(WriteRule rule, WorkerWrites workers, Consumer<SQLException> failBranch, Method method, String sql,
+    public Object execute(WriteRule rule, WriteRule ofThread, Consumer<SQLException> failBranch, Method method, String sql,
             Execution execution) throws Throwable {
-        LastValue.check(connection, sql);
-        return applyRule(rule, failBranch, method, sql, () -> applyRule(workers.findRule(), failBranch, method, sql, execution));
+        Object result = null;
+        try {
+            result = applyRule(rule, failBranch, method, sql,
+                    ofThread == null ? execution : () -> applyRule(ofThread, failBranch, method, sql, execution));
+            return result;
+        } finally {
+            if (GuardedThread.find() != null) {
+                GuardedThread.find().noteStatement(sql, result);
+            }
+        }
     }
 
     private Object applyRule(WriteRule rule, Consumer<SQLException> failBranch, Method method, String sql, Execution execution)
             throws Throwable {
-        if (rule == null || isControl(sql)) {
+        if (rule == null || SqlText.of(sql).isControl) {
             return execution.run();
         }
         boolean refuses = rule.refusesWrites();
         boolean isWrite = Jdbc.isWrite(method, sql);
         boolean isQuery = !isWrite && sql != null && QUERY.matcher(sql).lookingAt();
         ServerWrites server = refuses || isQuery && rule.asksServer() ? ServerWrites.find(connection) : null;
-        if (server != null && refuses && Jdbc.mayQuery(method) && isAutoCommit(failBranch)) {
+        if (server != null && refuses && Jdbc.mayQuery(method) && isAutoCommit(failBranch) && server.beginReadOnly()) {
             return server.runReadOnly(execution, rule::refuseWrite);
         } else if (refuses && isWrite) {
             throw rule.refuseWrite(null);
@@ -85,8 +87,6 @@ public final class StatementWatch {
         rule.noteResult(sql, isWrite && Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
         if (Jdbc.seemsToWrite(sql, result)) {
             judgeWrite(rule, failBranch);
-        } else if (!isWrite) {
-            rule.noteUncheckedQuery();
         }
         return result;
     }
@@ -113,7 +113,7 @@ public final class StatementWatch {
         boolean[] wrote = {false};
         Object result;
         if (server.isPostgresql() && isAutoCommit(failBranch) && !server.hasPostgresqlTransaction()) {
-            result = server.runInTransaction("start transaction", () -> {
+            result = server.runInTransaction(() -> {
                 Object rows = execution.run();
                 wrote[0] = server.count() > 0;
                 return rows;

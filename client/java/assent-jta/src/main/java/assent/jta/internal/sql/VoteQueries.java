@@ -1,9 +1,7 @@
 package assent.jta.internal.sql;
 
-import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Resource;
-import assent.jta.internal.engine.Pool.Vote;
-import assent.jta.internal.engine.Session;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -15,6 +13,9 @@ import java.util.Set;
 
 /** Asks the server of one pool whether a branch has written, and collects the evidence that the leader needs to finish it. */
 public final class VoteQueries {
+    /** What a branch has done. */
+    public enum Vote { WROTE, READ, READ_SERIALIZABLE }
+
     /** A write to a foreign table gets no transaction id; only its lock shows it. */
     private static final String WROTE_FOREIGN = "case when pg_current_xact_id_if_assigned() is null "
             + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
@@ -47,13 +48,13 @@ public final class VoteQueries {
         this.roleCheck = new RoleCheck(resource);
     }
 
-    public Ballot createBallot(Session session, Connection connection, Fence fence) {
+    public Ballot createBallot(ServerSession session, Connection connection, Fence fence) {
         return new Ballot(session, connection, fence);
     }
 
     /** The queries and results of one branch. */
     public final class Ballot {
-        private final Session session;
+        private final ServerSession session;
         private final Connection connection;
         private final Fence fence;
         private final Map<String, String> evidence = new HashMap<>();
@@ -61,7 +62,7 @@ public final class VoteQueries {
         private String database;
         private boolean votedAsAt;
 
-        private Ballot(Session session, Connection connection, Fence fence) {
+        private Ballot(ServerSession session, Connection connection, Fence fence) {
             this.session = session;
             this.connection = connection;
             this.fence = fence;
@@ -117,7 +118,7 @@ public final class VoteQueries {
             try {
                 session.execute("rollback to savepoint assent_vote");
             } catch (SQLException | RuntimeException e) { // pgjdbc's autosave may have done it; otherwise the vote fails
-                AssentJta.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+                JtaSupport.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
             }
         }
 
@@ -170,7 +171,7 @@ public final class VoteQueries {
                 session.run(statement, statement::execute);
             } catch (SQLException e) {
                 throw !fence.detectLoss(e) ? e : new SQLException("the application has ended the local transaction at "
-                        + resource.name(), Session.INVALID_TRANSACTION_TERMINATION, e);
+                        + resource.name(), Fence.INVALID_TERMINATION, e);
             }
             ResultSet row = Fence.findRows(statement);
             row.next();

@@ -1,7 +1,6 @@
 package assent.jta.internal.sql;
 
 import assent.jta.internal.Jdbc;
-import assent.jta.internal.engine.Session;
 import java.sql.SQLException;
 
 /**
@@ -9,12 +8,12 @@ import java.sql.SQLException;
  * other request can miss its writes. Counting costs a round trip, so it starts only when either matters.
  */
 public final class WriteWatch {
-    private final Session session;
+    private final ServerSession session;
     private long baseline = -1;
     private boolean wrote;
     private boolean hasUncountedStatement;
 
-    public WriteWatch(Session session) {
+    public WriteWatch(ServerSession session) {
         this.session = session;
     }
 

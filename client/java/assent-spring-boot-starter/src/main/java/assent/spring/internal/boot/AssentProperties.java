@@ -1,10 +1,8 @@
 package assent.spring.internal.boot;
 
 import assent.client.internal.Strictness;
+import assent.jta.AssentPropagation;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy;
-import assent.spring.CommitRefuser;
-import assent.spring.Outbox;
 import assent.spring.internal.outbox.OutboxJson;
 import assent.spring.steps.StepConfiguration.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
@@ -18,7 +16,6 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import org.springframework.beans.factory.BeanFactory;
 import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
@@ -48,7 +45,7 @@ public record AssentProperties(
         String datasourceResource,
         String outboxResource,
         OutboxJson.Choice outboxJson,
-        @DefaultValue("warn") Outbox.Unlocked outboxUnlocked,
+        @DefaultValue("warn") Unlocked outboxUnlocked,
         @DefaultValue("false") String strict,
         @DefaultValue List<DoubtfulWork> intended,
         @DefaultValue List<DoubtfulWork> refused,
@@ -70,15 +67,6 @@ public record AssentProperties(
         });
     }
 
-    /** The application may have declared its intended work in Java. */
-    public void configure(DoubtPolicy policy, BeanFactory beans) {
-        policy.setRefused(refused, refusesAllDoubts());
-        policy.setRefuser(strict.equals(Strictness.PEDANTIC.name()) ? new CommitRefuser(beans) : null);
-        if (!intended.isEmpty()) {
-            policy.setIntended(intended);
-        }
-    }
-
     public boolean isStrict() {
         return !strict.equals(Strictness.FALSE.name());
     }
@@ -87,6 +75,20 @@ public record AssentProperties(
         return Strictness.valueOf(strict).compareTo(Strictness.ALL) >= 0;
     }
 
+    public boolean isPedantic() {
+        return strict.equals(Strictness.PEDANTIC.name());
+    }
+
+    /** Whether a setting asks for a refusal that only the diagnostics can make. */
+    public boolean needsDiagnostics() {
+        return refusesAllDoubts() || !refused.isEmpty() || !writingThreads.isEmpty() || !steps.reviewed().isEmpty()
+                || propagation.unseenWrites() == AssentPropagation.UnseenWritePolicy.REFUSE || outboxUnlocked == Unlocked.FAIL;
+    }
+
+    /** The values of {@code assent.outbox-unlocked}. The first two check nothing. */
+    public enum Unlocked { WARN, ALLOW, FAIL }
+
+    /** An entry of {@code assent.datasources}. */
     public record Database(
             String url,
             String username,

@@ -4,6 +4,7 @@ import assent.jta.AssentJta;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.DescribedDataSource;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
@@ -14,9 +15,12 @@ import org.springframework.beans.BeanWrapper;
 import org.springframework.beans.PropertyAccessorFactory;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.RootBeanDefinition;
+import org.springframework.boot.autoconfigure.condition.ConditionEvaluationReport;
 import org.springframework.boot.jdbc.DatabaseDriver;
+import org.springframework.boot.jdbc.EmbeddedDatabaseConnection;
 import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotationMetadata;
@@ -45,18 +49,31 @@ public final class DataSourceRegistrar implements ImportBeanDefinitionRegistrar 
         String resource = AssentProperties.bind(environment).datasourceResource();
         SpringDataSourceProperties spring = SpringDataSourceProperties.bind(environment);
         boolean hasDefault = !hasOwnDataSource(registry) && !databases.containsKey(DEFAULT_NAME)
-                && (resource != null || spring.isConfigured(beans));
+                && !excludesDatabase() && (resource != null || spring.isConfigured(beans)
+                        || databases.isEmpty() && EmbeddedDatabaseConnection.get(loader) != EmbeddedDatabaseConnection.NONE);
         boolean hasPrimary = databases.values().stream().anyMatch(AssentProperties.Database::primary);
         String same = databases.keySet().stream().filter(name -> hasDefault && spring.describes(databases.get(name)))
                 .findFirst().orElse(null);
         databases.forEach((name, database) -> register(registry, name, database.primary() || !hasPrimary && name.equals(same),
-                () -> new DescribedDataSource(beans.getBean(AssentJta.class).dataSource(name,
+                () -> describe(beans.getBean(AssentJta.class).dataSource(name,
                         createXaDataSource("assent.datasources." + name, database), database.maxConnections()), database)));
         if (same != null) {
             registry.registerAlias(same, DEFAULT_NAME);
         } else if (hasDefault) {
             register(registry, DEFAULT_NAME, !hasPrimary, () -> createDefault(spring.toDatabase(beans, loader), resource));
         }
+    }
+
+    /** A test of another layer may do so. An application that excludes only Spring Boot's data source still expects one. */
+    private boolean excludesDatabase() {
+        List<String> excluded = ConditionEvaluationReport.get((ConfigurableListableBeanFactory) beans).getExclusions().stream()
+                .map(ClassUtils::getShortName).toList();
+        return excluded.contains("DataSourceAutoConfiguration") && (excluded.contains("HibernateJpaAutoConfiguration")
+                || excluded.contains("DataSourceTransactionManagerAutoConfiguration"));
+    }
+
+    private static DataSource describe(DataSource pool, AssentProperties.Database database) {
+        return new DescribedDataSource(pool, database.url(), database.username(), database.password());
     }
 
     /** As in Spring Boot, a bean that is injected only by its qualifier does not replace {@code spring.datasource}. */
@@ -75,7 +92,7 @@ public final class DataSourceRegistrar implements ImportBeanDefinitionRegistrar 
     private DataSource createDefault(AssentProperties.Database database, String resource) {
         XADataSource target = beans.getBeanProvider(XADataSource.class)
                 .getIfAvailable(() -> createXaDataSource("spring.datasource", database));
-        return new DescribedDataSource(beans.getBean(AssentJta.class).optionalDataSource(
+        return describe(beans.getBean(AssentJta.class).optionalDataSource(
                 resource != null ? resource : DEFAULT_NAME, target, database.maxConnections()), database);
     }
 

@@ -1,12 +1,9 @@
 package assent.spring.internal.joined;
 
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.spring.AssentTransactionManager;
-import assent.spring.BoundSessions;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.Mappers;
-import assent.spring.internal.jpa.ChangedSessions;
+import assent.spring.internal.MethodObserver;
 import assent.spring.web.JoinedSynchronizations;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -30,8 +27,6 @@ public final class JoinedMethods implements TransactionSynchronization {
     private final JoinedSessions sessions;
     /** The running methods that decide whether changes are written, with the innermost first. */
     private final Deque<Method> open = new ArrayDeque<>();
-    /** Whether a method without {@code readOnly} has run within the innermost of them. */
-    private boolean hasWritingMethod;
 
     /**
      * An {@code optional} method would have had no transaction, so that a method within it would have begun one. {@code earlier}
@@ -54,9 +49,6 @@ public final class JoinedMethods implements TransactionSynchronization {
         JoinedMethods methods = new JoinedMethods(jta, beans);
         jta.putResource(JoinedMethods.class, methods);
         TransactionSynchronizationManager.registerSynchronization(methods);
-        if (BootClasses.HAS_JPA) {
-            TransactionSynchronizationManager.registerSynchronization(new BoundSessions(jta));
-        }
         return methods;
     }
 
@@ -71,8 +63,6 @@ public final class JoinedMethods implements TransactionSynchronization {
         if (decides) {
             switchSessions(outer, method);
             open.push(method);
-        } else {
-            hasWritingMethod |= outer != null && !method.readOnly;
         }
     }
 
@@ -98,20 +88,15 @@ public final class JoinedMethods implements TransactionSynchronization {
             Mappers.renew();
         }
         if (from != null && usesSessions()) {
-            if (from.readOnly && (hasWritingMethod || jta.hasEffects()) && ChangedSessions.hasUnflushedChanges()) {
-                AssentTransactionManager.reportDroppedChanges(jta, from.name == null ? "a joined request's method" : from.name);
-            } else if (from.readOnly && jta.isChangingRequest() && ChangedSessions.hasUnflushedChanges()) {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.READ_ONLY, (from.name == null ? "a method" : from.name) + " is "
-                        + "readOnly, so the changes of its entities are dropped, while the caller of its joined request commits. "
-                        + "Remove readOnly, or detach an entity before changing it for display");
+            if (from.readOnly) {
+                MethodObserver.find(jta).leaveReadOnlyMethod(from.name);
             }
             sessions.leaveMethod(from.readOnly);
         }
-        hasWritingMethod = false;
         if (to != null && usesSessions()) {
             sessions.enterMethod(to.readOnly, from == null);
         }
-        jta.noteMethodBoundary(to != null);
+        MethodObserver.find(jta).noteBoundary(to != null);
     }
 
     @Override

@@ -3,8 +3,8 @@ package assent.spring.internal.joined;
 import assent.client.AssentException;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.spring.ClearedEntities;
+import assent.jta.internal.engine.Diagnostics;
+import assent.spring.internal.MethodObserver;
 import assent.spring.internal.jpa.ChangedSessions;
 import assent.spring.internal.jpa.DirtyValues;
 import assent.spring.internal.jpa.EntityManagers;
@@ -89,7 +89,7 @@ final class JoinedSessions {
                 held.putIfAbsent(session, session.getHibernateFlushMode());
                 boolean changed = session.isDirty();
                 if (changed && HibernateInternals.isOfTransaction(session)) {
-                    ClearedEntities.clearQuietly(session);
+                    clear(session);
                 }
                 if (!changed || HibernateInternals.isOfTransaction(session)) {
                     release(session);
@@ -110,7 +110,7 @@ final class JoinedSessions {
     void leaveHandler() {
         for (Session session : listSessions()) {
             if (held.containsKey(session)) {
-                ClearedEntities.clearQuietly(session);
+                clear(session);
                 release(session);
             } else if (isChangedOutside(session)) {
                 noteOutsideChange();
@@ -135,9 +135,7 @@ final class JoinedSessions {
             if (entry.getStatus() == Status.DELETED || !entry.isExistsInDatabase()) {
                 return;
             } else if (hasChangedAssociation(each.getKey(), entry)) {
-                jta.doubtPolicy().doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a joined request has changed an association "
-                        + "of a " + entry.getEntityName() + " between its @Transactional methods. The next one writes all "
-                        + "changes, even unsaved ones. Make the handler one method, or detach the entity");
+                jta.diagnostics().report(Diagnostics.Finding.CHANGED_ASSOCIATION, entry.getEntityName());
                 return;
             } else if (entry.getLoadedState() != null) {
                 found.add(new Detached(session, each.getKey(), entry.getPersister(), entry.getId(), entry.getLoadedState()));
@@ -149,7 +147,7 @@ final class JoinedSessions {
             copies.removeIf(older -> older.listDifferences(each.loaded).count() > 0); // the row has been written since
             copies.add(each);
         }
-        ClearedEntities.clearQuietly(session);
+        clear(session);
     }
 
     private static boolean hasChangedAssociation(Object entity, EntityEntry entry) {
@@ -183,6 +181,11 @@ final class JoinedSessions {
         if (session.isOpen()) {
             session.setHibernateFlushMode(mode);
         }
+    }
+
+    private void clear(Session session) {
+        MethodObserver.find(jta).prepareClear(session);
+        session.clear();
     }
 
     private static List<Session> listSessions() {

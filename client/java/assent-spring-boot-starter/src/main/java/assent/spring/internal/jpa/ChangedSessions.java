@@ -9,10 +9,8 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
-import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.engine.spi.EntityEntry;
@@ -30,7 +28,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  *
  * @param states the attributes of the sessions' entities at the begin
  */
-public record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> states) implements TransactionSynchronization {
+public record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> states)
+        implements TransactionSynchronization {
     /** Call it before the transaction begins, because the question would make a session join. Null if there are none. */
     public static ChangedSessions find() {
         List<EntityManagerHolder> holders = new ArrayList<>();
@@ -44,40 +43,14 @@ public record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Obj
         return holders.isEmpty() ? null : new ChangedSessions(holders, readStates(holders));
     }
 
-    /** Whether a session of the thread has changes that a commit would not write. */
-    public static boolean hasUnflushedChanges() {
-        return EntityManagers.streamOpenHolders().anyMatch(holder ->
-                holder.getEntityManager().getDelegate() instanceof Session session
-                && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder, DirtyValues::hasChanges));
-    }
-
-    /** Whether the transaction has changed a session that cannot join it, such as one of another resource-local unit. */
-    public static boolean hasUnjoinedChanges() {
-        return EntityManagers.streamOpenHolders().anyMatch(holder -> holder.isSynchronizedWithTransaction()
-                // Spring's proxy knows only of the joins that it has made itself.
-                && isChanged(holder, session -> !session.isJoinedToTransaction() && DirtyValues.hasChanges(session)));
-    }
-
     /** Whether a session of the thread has changes that are not written yet. */
     public static boolean hasChanges() {
         return EntityManagers.streamOpenHolders().anyMatch(holder -> isChanged(holder, DirtyValues::hasChanges));
     }
 
-    /** Those that the thread's sessions hold. */
-    public static List<Object> listEntities() {
-        return EntityManagers.listSessions().stream().filter(SessionImplementor.class::isInstance)
-                .flatMap(each -> Stream.of(((SessionImplementor) each).getPersistenceContextInternal()
-                        .reentrantSafeEntityEntries())).map(Map.Entry::getKey).toList();
-    }
-
     /** Spring's exception for one of JPA or Hibernate, and otherwise null. */
     public static RuntimeException translateFailure(Throwable failure) {
         return failure instanceof PersistenceException e ? new HibernateJpaDialect().translateExceptionIfPossible(e) : null;
-    }
-
-    /** The result tells whether an entity that the sessions hold now has changed since. */
-    static BooleanSupplier watch(List<EntityManagerHolder> holders) {
-        return new ChangedSessions(holders, readStates(holders))::hasChangedStates;
     }
 
     private boolean hasChangedStates() {
@@ -106,7 +79,7 @@ public record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Obj
                 : value instanceof Map<?, ?> entries ? new HashMap<>(entries) : value;
     }
 
-    private static boolean isChanged(EntityManagerHolder holder, Predicate<Session> isDirty) {
+    public static boolean isChanged(EntityManagerHolder holder, Predicate<Session> isDirty) {
         try {
             return holder.getEntityManager().getDelegate() instanceof Session session && isDirty.test(session);
         } catch (RuntimeException e) { // a change that could not be written, such as a reference to a new entity

@@ -8,10 +8,6 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
-import java.util.Set;
-import java.util.WeakHashMap;
-import java.util.function.Consumer;
 import java.util.stream.Stream;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
@@ -23,9 +19,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** Not part of the API. The entity managers of the current transaction. This class is loaded only if JPA is present. */
 public final class EntityManagers {
-    /** By session, the checks of {@link #checkAtNextTransaction}. */
-    private static final ThreadLocal<Map<Object, Consumer<Object>>> CHECKS = ThreadLocal.withInitial(WeakHashMap::new);
-
     private EntityManagers() {
     }
 
@@ -41,17 +34,8 @@ public final class EntityManagers {
                     && key instanceof EntityManagerFactory factory
                     && (excluded == null || !excluded.holders().contains(holder))) {
                 join(factory);
-                if (!CHECKS.get().isEmpty() && holder.getEntityManager().isOpen()) {
-                    Object session = holder.getEntityManager().getDelegate();
-                    Optional.ofNullable(CHECKS.get().remove(session)).ifPresent(check -> check.accept(session));
-                }
             }
         });
-    }
-
-    /** Passes the session to {@code check} if it joins another transaction of this thread. */
-    public static void checkAtNextTransaction(Object session, Consumer<Object> check) {
-        CHECKS.get().merge(session, check, Consumer::andThen);
     }
 
     /** Unbinds and returns the entity managers that Spring would not suspend with the transaction, as that of open-in-view. */
@@ -67,26 +51,9 @@ public final class EntityManagers {
         return streamOpenHolders().map(holder -> holder.getEntityManager().getDelegate()).toList();
     }
 
-    static Stream<EntityManagerHolder> streamOpenHolders() {
+    public static Stream<EntityManagerHolder> streamOpenHolders() {
         return TransactionSynchronizationManager.getResourceMap().values().stream().filter(EntityManagerHolder.class::isInstance)
                 .map(EntityManagerHolder.class::cast).filter(holder -> holder.getEntityManager().isOpen());
-    }
-
-    /** The entities that they hold, if the provider is Hibernate. */
-    public static List<Object> listEntities() {
-        return BootClasses.HAS_HIBERNATE ? ChangedSessions.listEntities() : List.of();
-    }
-
-    /** The filters of Hibernate that each of the thread's entity managers has enabled, by its factory. */
-    public static Map<Object, Set<String>> listFilters() {
-        Map<Object, Set<String>> filters = new HashMap<>();
-        TransactionSynchronizationManager.getResourceMap().forEach((factory, resource) -> {
-            if (BootClasses.HAS_HIBERNATE && resource instanceof EntityManagerHolder holder
-                    && holder.getEntityManager().isOpen()) {
-                filters.put(factory, Set.copyOf(HibernateSupport.listFilters(holder.getEntityManager().getDelegate())));
-            }
-        });
-        return filters;
     }
 
     /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */

@@ -3,9 +3,8 @@ package assent.spring.internal.jpa;
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardBegin;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.engine.Diagnostics;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.transaction.Transaction;
 import java.sql.Connection;
@@ -42,7 +41,7 @@ public final class ForeignUnit extends DelegatingDataSource {
             return super.getConnection();
         }
         Connection lent = lender.getConnection();
-        return (Connection) Jdbc.createProxy(Connection.class,
+        return Jdbc.createProxy(Connection.class,
                 (self, method, args) -> method.getName().equals("close") ? null : Jdbc.forward(lent, method, args));
     }
 
@@ -82,8 +81,7 @@ public final class ForeignUnit extends DelegatingDataSource {
         }
         return () -> call(() -> {
             if (jta.hasChangedRows()) {
-                jta.doubtPolicy().report(DoubtfulWork.SEPARATE_WRITES, Refusal.BY_ALL, "an effect of a guard on another pool "
-                        + "writes to a pool of assent. That work commits before the guard rows, so a crash can repeat it");
+                jta.diagnostics().report(Diagnostics.Finding.FOREIGN_EFFECT, null);
             }
             jta.commit();
             return null;

@@ -5,7 +5,9 @@ import assent.spring.web.SpringInternals;
 import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import org.hibernate.Session;
 import org.hibernate.Version;
 import org.hibernate.action.internal.EntityIncrementVersionProcess;
@@ -16,6 +18,7 @@ import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.ResourceHolder;
 import org.springframework.transaction.support.ResourceHolderSynchronization;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -73,10 +76,35 @@ public final class HibernateInternals {
 
     /** Whether Spring has opened it for the transaction, and not for open-in-view. */
     public static boolean isOfTransaction(Session session) {
-        return TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(each ->
-                IS_NEW.getDeclaringClass().isInstance(each) && (Boolean) ReflectionUtils.getField(IS_NEW, each)
-                && ReflectionUtils.getField(HOLDER, each) instanceof EntityManagerHolder holder
-                && holder.getEntityManager().isOpen() && holder.getEntityManager().getDelegate() == session);
+        return listOwnHolders().values().stream().anyMatch(holder -> holder.getEntityManager().getDelegate() == session);
+    }
+
+    /**
+     * Spring's JTA support closes the transaction's entity managers before the commit, whereas {@code JpaTransactionManager}
+     * leaves them to its listeners, which may load a lazy association. This keeps them bound, as open-in-view would. Returns
+     * what closes them.
+     */
+    public static Runnable keepOpen() {
+        Map<TransactionSynchronization, EntityManagerHolder> own = listOwnHolders();
+        Map<Object, Object> bound = new HashMap<>(TransactionSynchronizationManager.getResourceMap());
+        bound.values().retainAll(own.values());
+        own.keySet().forEach(synchronization -> ReflectionUtils.setField(IS_NEW, synchronization, false));
+        return () -> bound.forEach((factory, holder) -> {
+            TransactionSynchronizationManager.unbindResourceIfPossible(factory);
+            EntityManagerFactoryUtils.closeEntityManager(((EntityManagerHolder) holder).getEntityManager());
+        });
+    }
+
+    private static Map<TransactionSynchronization, EntityManagerHolder> listOwnHolders() {
+        Map<TransactionSynchronization, EntityManagerHolder> holders = new HashMap<>();
+        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+            if (IS_NEW.getDeclaringClass().isInstance(each) && (Boolean) ReflectionUtils.getField(IS_NEW, each)
+                    && ReflectionUtils.getField(HOLDER, each) instanceof EntityManagerHolder holder
+                    && holder.getEntityManager().isOpen()) {
+                holders.put(each, holder);
+            }
+        }
+        return holders;
     }
 
     /** Keeps the session out of JTA transactions, and returns what undoes that. Hibernate has this option only at its opening. */

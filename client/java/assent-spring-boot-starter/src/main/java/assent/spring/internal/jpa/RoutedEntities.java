@@ -2,8 +2,8 @@ package assent.spring.internal.jpa;
 
 import assent.client.internal.DataSourceAlias;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
 import assent.jta.OpenManagers;
+import assent.jta.internal.engine.Diagnostics;
 import assent.spring.internal.Routes;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.ref.Reference;
@@ -11,8 +11,6 @@ import java.lang.ref.ReferenceQueue;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
-import java.util.HashSet;
-import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -29,7 +27,6 @@ import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.AbstractEvent;
 import org.hibernate.event.spi.EventSource;
 import org.hibernate.event.spi.EventType;
-import org.hibernate.event.spi.LoadEventListener;
 import org.hibernate.event.spi.MergeContext;
 import org.hibernate.event.spi.MergeEvent;
 import org.hibernate.event.spi.MergeEventListener;
@@ -74,9 +71,6 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
         }
     }
 
-    private record Sources(Map<Object, Set<DataSource>> bySession) {
-    }
-
     private RoutedEntities(AssentJta jta, DataSource router) {
         this.jta = jta;
         this.router = router;
@@ -99,10 +93,6 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
                             && hasOneDatabase(source)) {
                         foreign.add(new ForeignUnit(jta, factory, source));
                         new BeanWrapperImpl(provider).setPropertyValue("dataSource", foreign.get(foreign.size() - 1));
-                    } else if (!isSticky) {
-                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "under JTA, Hibernate asks the "
-                                + source.getClass().getName() + " for each statement. If that chooses among databases, "
-                                + "an entity may be written to another than its own. Extend AbstractRoutingDataSource");
                     }
                 }
             }
@@ -131,9 +121,8 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
                     DataSource earlier = entity == null ? null : origins.get(new Identity(entity, null));
                     noteNewEntity(session, entity);
                     if (earlier != null && !type.eventName().equals("save") && earlier != origins.get(new Identity(entity, null))
-                            && !Routes.isReplica(jta, earlier)) {
-                        jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a detached " + entity.getClass().getName()
-                                + " updates a row of another database than its own, because a router has changed its target");
+                            && jta.diagnostics() != Diagnostics.NONE && !Routes.isReplica(jta, earlier)) {
+                        jta.diagnostics().report(Diagnostics.Finding.ROUTED_UPDATE, entity.getClass().getName());
                     }
                 }
             }));
@@ -161,22 +150,8 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
             prepareEvent(type, releasing.contains(type), events);
         }
         events.getEventListenerGroup(EventType.PERSIST).prependListener(this);
-        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
-            recordOrigin(event.getEntity());
-            noteLoad(event.getSession(), false);
-        });
-        events.getEventListenerGroup(EventType.LOAD).prependListener((event, kind) -> {
-            if (kind == LoadEventListener.IMMEDIATE_LOAD) {
-                noteLoad(event.getSession(), true);
-            }
-        });
-        events.getEventListenerGroup(EventType.INIT_COLLECTION).prependListener(event -> noteLoad(event.getSession(), true));
+        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> recordOrigin(event.getEntity()));
         events.getEventListenerGroup(EventType.MERGE).appendListener(this);
-        events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
-            if (jta.isActive() && jta.getResource(this) instanceof Sources sources) {
-                sources.bySession.remove(event.getSession());
-            }
-        });
         events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> checkTarget(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> checkTarget(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> checkTarget(event.getEntity()));
@@ -227,25 +202,6 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
         if (target != null) {
             origins.put(new Identity(entity, collected), target);
         }
-    }
-
-    /** A lazy association belongs to a database that its session has read in the transaction. */
-    private void noteLoad(Object session, boolean isLazy) {
-        DataSource target = session != null && jta.isActive() ? Routes.findTarget(router) : null;
-        if (target == null) {
-            return;
-        }
-        if (jta.getResource(this) == null) {
-            jta.putResource(this, new Sources(new IdentityHashMap<>()));
-        }
-        Set<DataSource> known = ((Sources) jta.getResource(this)).bySession.computeIfAbsent(session, same -> new HashSet<>());
-        if (isLazy && !known.isEmpty() && !known.contains(target) && !Routes.isReplica(jta, target)
-                && known.stream().noneMatch(source -> Routes.isReplica(jta, source))) {
-            jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a routing data source has changed its target before a "
-                    + "lazy association was loaded, so that comes from another database, and is written there. Keep the target "
-                    + "until the transaction ends");
-        }
-        known.add(target);
     }
 
     /** Returns false, which lets Hibernate proceed. */

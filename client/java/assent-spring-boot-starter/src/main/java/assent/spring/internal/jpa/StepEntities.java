@@ -1,12 +1,7 @@
 package assent.spring.internal.jpa;
 
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
-import assent.spring.FailureObserver;
 import assent.spring.internal.Comparison;
-import assent.spring.steps.Doubts;
-import assent.spring.steps.ReturnedAssociations;
-import assent.spring.steps.StepMethod;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Transient;
@@ -24,15 +19,20 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.WeakHashMap;
+import org.hibernate.Hibernate;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
 /** Keeps the entities of a step apart from its caller's. This class is loaded only if JPA is present. */
 public final class StepEntities {
     public static final int DEPTH_MAX = 6;
+    /** The sessions that were open when a step ran. That of open-in-view outlives the transaction. */
+    public static final Set<Object> CALLER_SESSIONS = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
 
     /** What a field held before the method ran, and a copy of its contents. */
     public static final class Value {
@@ -114,53 +114,37 @@ public final class StepEntities {
         }
     }
 
-    /** The fields of the entities in the result that a callback has got. */
-    public record GivenResult(List<Value> values, Doubts.Call doubt) {
-    }
-
     private StepEntities() {
     }
 
     /** A change to the caller's entity would not be written with the step. */
-    public static void refuseManaged(StepMethod step, Object argument) {
-        if (!argument.getClass().isAnnotationPresent(Entity.class)) {
+    public static void refuseManaged(String step, Object argument) {
+        if (argument == null || !argument.getClass().isAnnotationPresent(Entity.class)) {
             return;
         }
         for (Object bound : TransactionSynchronizationManager.getResourceMap().values()) {
             if (bound instanceof EntityManagerHolder holder && holder.getEntityManager().getMetamodel().getEntities().stream()
                     .anyMatch(entity -> entity.getJavaType() == argument.getClass())
                     && holder.getEntityManager().contains(argument)) {
-                throw new IllegalArgumentException("the step " + step.name + " was given a " + argument.getClass().getName()
+                throw new IllegalArgumentException("the step " + step + " was given a " + argument.getClass().getName()
                         + " that its caller's entity manager manages. Pass the id, and load the entity within the step");
             }
         }
     }
 
     /** An entity among the arguments is detached. The result throws if it has changed, but its row has not. */
-    public static Runnable watchChanges(StepMethod step, Object[] arguments, ListableBeanFactory beans) {
+    public static Runnable watchChanges(String step, Object[] arguments, ListableBeanFactory beans) {
         List<Value> values = listValues(arguments, 0);
-        return () -> requireSaved(values, "a method of the step " + step.name, "was given", beans);
+        return () -> requireSaved(values, "a method of the step " + step, "was given", beans);
     }
 
-    /** Call it in the step's transaction. Returns its entities that have the result as an embedded, converted or JSON value. */
-    public static List<Object> findOwners(Object result) {
-        Object part = unwrap(result);
-        if (part == null || part instanceof Enum || part.getClass().isAnnotationPresent(Entity.class)
-                || Comparison.isPlatformClass(part.getClass()) && !(part instanceof Map || part instanceof Collection)) {
-            return List.of();
-        }
-        return EntityManagers.listEntities().stream()
-                .filter(entity -> listValues(new Object[] {entity}, 0).stream().anyMatch(value -> value.before == part)).toList();
-    }
-
-    private static Object unwrap(Object result) {
+    public static Object unwrap(Object result) {
         return result instanceof Optional<?> optional ? optional.orElse(null) : result;
     }
 
-    /** The returned entity and the {@code owners} are detached, although the caller may expect that its commit writes them. */
-    public static void watchResult(StepMethod step, Object result, List<Object> owners, ListableBeanFactory beans, AssentJta jta) {
+    /** The returned entity is detached, although the caller may expect that its commit writes it. */
+    public static void watchResult(String step, Object result, ListableBeanFactory beans, AssentJta jta) {
         List<Value> values = listValues(new Object[] {unwrap(result)}, DEPTH_MAX);
-        listValues(owners.toArray(), DEPTH_MAX).stream().filter(value -> value.before == unwrap(result)).forEach(values::add);
         if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
             if (jta.isActive()) {
                 if (Returned.find(jta) == null) {
@@ -168,37 +152,15 @@ public final class StepEntities {
                 }
                 Returned.find(jta).addValues(values, beans);
             }
-            ReturnedAssociations associations = new ReturnedAssociations(values, beans);
-            TransactionSynchronizationManager.registerSynchronization(new FailureObserver() {
-                @Override
-                public void noteFailure(Throwable error) {
-                    associations.explainLazyLoad(step, error);
-                }
-
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {
                     if (!readOnly) {
-                        requireSaved(values, "the caller of the step " + step.name, "got from that step", beans);
-                        values.stream().filter(value -> !value.hasContentsOf(value.entity)
-                                && value.hasContentsOf(findStored(value.entity, beans))).findFirst().ifPresent(value ->
-                                jta.reportListedDoubt(DoubtfulWork.CACHES, "the caller of the step " + step.name + " has changed "
-                                        + "the contents of " + value.field + " in its result. That entity is detached, so the "
-                                        + "change is lost. Load the entity by its id"));
-                        Field lost = associations.findLostChange();
-                        if (lost != null) {
-                            jta.doubtPolicy().doubtCommit(DoubtfulWork.CACHES, "the caller of the step "
-                                    + step.name + " has changed " + lost + " through its result. That entity is detached, so the "
-                                    + "change is lost. Load the entity by its id, or save it");
-                        }
+                        requireSaved(values, "the caller of the step " + step, "got from that step", beans);
                     }
                 }
             });
         }
-    }
-
-    /** Call it in a callback's transaction. */
-    public static void watchGivenResult(Object result, Doubts.Call doubt, AssentJta jta) {
-        jta.putResource(GivenResult.class, new GivenResult(listValues(new Object[] {unwrap(result)}, 0), doubt));
     }
 
     /** Contents are copied down to {@code depth}. */
@@ -206,7 +168,7 @@ public final class StepEntities {
         List<Value> values = new ArrayList<>();
         for (Object argument : arguments) {
             for (Object member : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
-                Object each = ReturnedAssociations.unwrapProxy(member);
+                Object each = unwrapProxy(member);
                 if (each != null && each.getClass().isAnnotationPresent(Entity.class)) {
                     ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, depth)),
                             StepEntities::isPersistent);
@@ -255,12 +217,21 @@ public final class StepEntities {
     public static Object findStored(Object entity, ListableBeanFactory beans) {
         EntityManagerFactory unit = findUnit(entity, beans).orElse(null);
         Object id = unit == null ? null : unit.getPersistenceUnitUtil().getIdentifier(entity);
-        return id == null ? null : ReturnedAssociations.unwrapProxy(
+        return id == null ? null : unwrapProxy(
                 SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id));
     }
 
     public static Optional<EntityManagerFactory> findUnit(Object entity, ListableBeanFactory beans) {
         return beans.getBeansOfType(EntityManagerFactory.class).values().stream().filter(unit -> unit.getMetamodel().getEntities()
                 .stream().anyMatch(type -> type.getJavaType() == entity.getClass())).findFirst();
+    }
+
+    /** A proxy that is not loaded stays, because any use of it fails. */
+    public static Object unwrapProxy(Object value) {
+        return isProxy(value) && Hibernate.isInitialized(value) ? Hibernate.unproxy(value) : value;
+    }
+
+    public static boolean isProxy(Object value) {
+        return value != null && value.getClass().getName().contains("$HibernateProxy");
     }
 }

@@ -1,30 +1,29 @@
 package assent.spring.internal.jpa;
 
-import assent.client.internal.OwnSql;
 import assent.jta.internal.sql.LatestReads;
 import assent.spring.internal.Comparison;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.reflect.Method;
 import java.sql.Blob;
 import java.sql.Clob;
-import java.sql.Connection;
-import java.sql.PreparedStatement;
-import java.sql.SQLException;
 import java.time.temporal.Temporal;
 import java.util.Calendar;
 import java.util.Date;
-import java.util.Map;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.hibernate.JDBCException;
 import org.hibernate.StatelessSession;
 import org.hibernate.annotations.DynamicUpdate;
+import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
+import org.hibernate.event.spi.PostLoadEvent;
 import org.hibernate.event.spi.PreUpdateEvent;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.BasicType;
@@ -37,10 +36,11 @@ import org.springframework.util.ReflectionUtils;
 /** Compares an entity's row with the values that Hibernate loaded from it. This class is loaded only if Hibernate is present. */
 public final class StoredRows {
     private static final Method GET_SESSION = ClassUtils.getMethod(PreUpdateEvent.class, "getSession");
-    private static final String FIND_VIEW = "select 1 from information_schema.views where lower(table_name) = lower(?)";
+    private static final Pattern LOCKED = Pattern.compile("PESSIMISTIC.*|UPGRADE.*|WRITE");
+    /** A batch may clear its session to save memory. */
+    private static final int NOTED_LOADS_MAX = 10_000;
 
     private final Set<EntityPersister> unlockable = ConcurrentHashMap.newKeySet();
-    private final Map<EntityPersister, Boolean> views = new ConcurrentHashMap<>();
 
     /** Empty for another provider. */
     public static Optional<EventListenerRegistry> findListeners(EntityManagerFactory factory) {
@@ -64,27 +64,6 @@ public final class StoredRows {
             }
             throw e;
         }
-    }
-
-    /** A step cannot be repeated, so it must know beforehand whether a lock may fail. */
-    public boolean isView(EntityPersister persister, SharedSessionContractImplementor session) {
-        Boolean known = views.get(persister);
-        if (known != null) {
-            return known;
-        }
-        String table = persister.getQuerySpaces()[0].toString().replaceAll(".*\\.|[\"`]", "");
-        Connection connection = session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection();
-        try {
-            views.put(persister, OwnSql.GUARD.run(() -> {
-                try (PreparedStatement query = connection.prepareStatement(FIND_VIEW)) {
-                    query.setString(1, table);
-                    return query.execute() && query.getResultSet().next();
-                }
-            }));
-        } catch (SQLException e) {
-            throw new JDBCException("cannot tell whether " + table + " is a view", e);
-        }
-        return views.get(persister);
     }
 
     /** Null unless the update writes a field that has changed since the entity was loaded. */
@@ -148,5 +127,35 @@ public final class StoredRows {
         return !(loaded instanceof Temporal || loaded instanceof Date || loaded instanceof Calendar || loaded instanceof Blob
                 || loaded instanceof Clob)
                 && (!type.isMutable() || type instanceof BasicType && !Comparison.isSame(stored, loaded));
+    }
+
+    public static void noteLoad(PostLoadEvent event, Set<Object> unlockedLoads) {
+        if (unlockedLoads != null && unlockedLoads.size() < NOTED_LOADS_MAX && event.getSession() != null
+                && !isLocked(event.getEntity(), event.getSession())) {
+            unlockedLoads.add(event.getEntity());
+        }
+    }
+
+    public static boolean isVersion(EntityPersister persister, String field) {
+        return persister.isVersioned() && persister.getVersionMapping().getPartName().equals(field);
+    }
+
+    /** The version does not count: with it, saving a returned entity could overwrite others' changes to its remaining fields. */
+    public static boolean isChanged(PreUpdateEvent event, String field) {
+        EntityPersister persister = event.getPersister();
+        int index = List.of(persister.getPropertyNames()).indexOf(field);
+        if (index < 0 || isVersion(persister, field)) {
+            return false;
+        }
+        Type type = persister.getPropertyTypes()[index];
+        Object loaded = event.getOldState()[index];
+        Object value = event.getState()[index];
+        return !type.isCollectionType() && loaded != value
+                && !(DirtyValues.isFetched(loaded, value) && type.isSame(loaded, value));
+    }
+
+    public static boolean isLocked(Object entity, SharedSessionContractImplementor session) {
+        EntityEntry entry = session.getPersistenceContextInternal().getEntry(entity);
+        return entry == null || LOCKED.matcher(entry.getLockMode().name()).matches();
     }
 }

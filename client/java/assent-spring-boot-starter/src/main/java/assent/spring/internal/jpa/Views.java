@@ -1,12 +1,10 @@
 package assent.spring.internal.jpa;
 
-import assent.client.internal.Warnings;
 import assent.spring.internal.BootClasses;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.function.BooleanSupplier;
 import org.hibernate.FlushMode;
 import org.hibernate.Session;
 import org.hibernate.engine.spi.SessionImplementor;
@@ -49,22 +47,5 @@ public record Views(Map<Object, EntityManagerHolder> holders) {
             }
         });
         return () -> undo.forEach(Runnable::run);
-    }
-
-    /** For a listener's transaction, which cannot write the changes of these entities. */
-    public Runnable hideAndWatch() {
-        Runnable restore = hide();
-        if (!BootClasses.HAS_HIBERNATE || holders.isEmpty()) {
-            return restore;
-        }
-        BooleanSupplier hasChanged = ChangedSessions.watch(
-                holders.values().stream().filter(holder -> holder.getEntityManager().isOpen()).toList());
-        return () -> {
-            restore.run();
-            if (hasChanged.getAsBoolean()) {
-                Warnings.SPRING.logOnce("A listener with REQUIRES_NEW has changed an entity of the request "
-                        + "(spring.jpa.open-in-view), which its own transaction does not write. Load the entity there");
-            }
-        };
     }
 }

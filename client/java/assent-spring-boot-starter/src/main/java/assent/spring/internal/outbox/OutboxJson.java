@@ -1,7 +1,6 @@
 package assent.spring.internal.outbox;
 
 import assent.client.Payload;
-import assent.spring.internal.boot.AssentProperties;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
@@ -41,8 +40,7 @@ public final class OutboxJson implements Function<Object, String> {
         ReflectionUtils.makeAccessible(write);
     }
 
-    public static Function<Object, String> create(ApplicationContext context) {
-        Choice choice = AssentProperties.bind(context.getEnvironment()).outboxJson();
+    public static Function<Object, String> create(ApplicationContext context, Choice choice) {
         for (String name : choice == Choice.LIBRARY ? List.<String>of() : MAPPERS) {
             Object mapper = !ClassUtils.isPresent(name, context.getClassLoader()) ? null
                     : context.getBeanProvider(ClassUtils.resolveClassName(name, context.getClassLoader())).getIfUnique();

@@ -1,15 +1,14 @@
 package assent.spring.internal.pools;
 
+import assent.client.AssentException;
+import assent.client.internal.GuardScope;
 import assent.client.internal.OwnSql;
-import assent.client.internal.Warnings;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.RouteCheck;
 import assent.jta.internal.WriteRule;
 import assent.jta.internal.sql.LatestReads;
-import assent.jta.internal.sql.ServerWrites.Execution;
 import assent.jta.internal.sql.StatementWatch;
-import assent.spring.GuardedWork;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
@@ -25,26 +24,36 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
 
-/** A connection of one of the {@link ForeignPools}. */
-final class ForeignConnection implements InvocationHandler, WriteRule {
+/** A connection of one of the {@link ForeignPools}. The diagnostics extend this class. */
+public class ForeignConnection implements InvocationHandler, WriteRule {
     private static final Map<List<Class<?>>, Class<?>[]> INTERFACES = new ConcurrentHashMap<>();
+    private static final String PGJDBC = "org.postgresql.core.BaseConnection";
+    /** A deadlock, and a conflict under MariaDB's {@code innodb_snapshot_isolation}. Both roll back the transaction. */
+    private static final Set<Integer> MYSQL_ABORTED = Set.of(1213, 1020);
+    /** MariaDB's driver has replaced a lost session, and with it the transaction. */
+    private static final String RECONNECTED = "25S03";
+    /** Null without pgjdbc. */
+    private static final Method TRANSACTION_STATE = !ClassUtils.isPresent(PGJDBC, ForeignConnection.class.getClassLoader()) ? null
+            : ClassUtils.getMethodIfAvailable(ClassUtils.resolveClassName(PGJDBC, ForeignConnection.class.getClassLoader()),
+                    "getTransactionState");
 
-    private final Connection target;
+    protected final Connection target;
     private final ForeignPools pools;
     private final String name;
     /** It was taken within a transaction that does not cover it. Otherwise it may belong to a local manager. */
-    private final boolean outside;
+    protected final boolean outside;
     private final RouteCheck routeCheck;
     /** The pool would close these statements itself, without a check. */
     private final Set<StatementWatch> streams = new HashSet<>();
     private boolean hasUncommittedWrite;
-    /** An uncommitted write of an effect or its listeners, on a connection that a manager is expected to commit. */
-    private boolean hasEffectWrite;
-    private boolean isOfGuard;
+    /** Whether its transaction is that of an effect, has had an SQL error, and has had one that has undone its writes. */
+    private boolean isOfEffect;
     private boolean hasFailed;
+    private boolean hasLostWrites;
 
-    private ForeignConnection(Connection target, ForeignPools pools, String name, boolean outside) {
+    protected ForeignConnection(Connection target, ForeignPools pools, String name, boolean outside) {
         this.target = target;
         this.pools = pools;
         this.name = name;
@@ -52,8 +61,8 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         this.routeCheck = new RouteCheck(pools.framework(), pools::fail);
     }
 
-    static Connection open(Connection target, ForeignPools pools, String name, boolean outside) {
-        return (Connection) createProxy(target, Framework.Tracked.class, new ForeignConnection(target, pools, name, outside));
+    Connection open() {
+        return (Connection) createProxy(target, Framework.Tracked.class, this);
     }
 
     /** The pool's own connection, if this is a proxy of one. */
@@ -86,25 +95,13 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         if (call.equals("prepareStatement")) {
             args[0] = LatestReads.addLock(target, (String) args[0]);
         }
-        if (hasEffectWrite) {
-            checkEffectWrite(call, args);
-        }
-        if (call.equals("commit") && hasFailed && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
-            LocalScope.find().checkCommit(target);
+        if (isOfEffect && args == null && (call.equals("commit") || call.equals("rollback"))) {
+            endEffect(call.equals("commit"));
         }
         if (call.equals("close") && !streams.isEmpty()) {
             closeStreams();
         }
         Object result = Jdbc.forward(target, method, args);
-        if ((call.equals("setSavepoint") || call.equals("rollback")) && !outside
-                && TransactionSynchronizationManager.isSynchronizationActive()) {
-            if (call.equals("rollback") && args == null) {
-                LocalScope.find().noteRollback(target);
-            } else {
-                LocalScope.find().noteSavepoint(call.equals("rollback"));
-            }
-        }
-        pools.workerWrites().noteCall(this, call, args);
         if (hasUncommittedWrite) {
             noteEnd(call, args);
         }
@@ -118,13 +115,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             case "equals" -> proxy == values[0];
             case "getConnection" -> self;
             case "close" -> watch.close();
-            default -> {
-                if (each.getName().endsWith("Batch") && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
-                    LocalScope.find().savepoints.noteBatch(watch, each.getName());
-                }
-                yield each.getName().startsWith("execute") ? execute(watch, (Statement) result, each, values, prepared)
-                        : Jdbc.forward(result, each, values);
-            }
+            default -> invokeStatement(watch, (Statement) result, each, values, prepared);
         });
         return routeCheck.protect((Framework.Tracked) self, statement, type, prepared);
     }
@@ -142,29 +133,6 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         }
     }
 
-    /** It precedes the call, because the application sees the failure of a commit or rollback. */
-    private void checkEffectWrite(String call, Object[] args) {
-        if (call.equals("close") && !awaitsGuardCommit()) { // the guard refuses that
-            Warnings.SPRING.reportMistake("a write of an effect or its listener through the DataSource bean '" + name + "' was "
-                    + "never committed, because its connection has no auto-commit. After the commit or with NOT_SUPPORTED, write "
-                    + "in a method with REQUIRES_NEW");
-        } else if (call.equals("commit") && hasFailed && !isOfGuard && TransactionSynchronizationManager.isSynchronizationActive()
-                && LocalScope.find().hasUnreportedLoss(target)) {
-            pools.unguardedWrites().warnOfCaughtError(name);
-        }
-        hasEffectWrite = switch (call) {
-            case "close", "commit" -> false;
-            case "rollback" -> args != null;
-            case "setAutoCommit" -> !(Boolean) args[0];
-            default -> true;
-        };
-    }
-
-    private boolean awaitsGuardCommit() {
-        GuardedWork.Work work = isOfGuard ? pools.unguardedWrites().guardedWork().findWork() : null;
-        return work != null && !work.hasCommitted();
-    }
-
     private void noteEnd(String call, Object[] args) {
         if (call.equals("commit") || call.equals("setAutoCommit") && (Boolean) args[0]) {
             pools.noteCommittedWrite(name);
@@ -176,33 +144,60 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         hasUncommittedWrite = false;
     }
 
-    private Object execute(StatementWatch watch, Statement statement, Method method, Object[] args, String prepared)
-            throws Throwable {
-        String sql = Jdbc.findSql(prepared, args);
-        LocalScope scope = !outside && TransactionSynchronizationManager.isSynchronizationActive() ? LocalScope.find() : null;
-        pools.unguardedWrites().guardedWork().noteConnection(outside ? null : this);
-        if (!outside) {
-            pools.checkLocalStatement(name, sql);
-            pools.unguardedWrites().guardedWork().checkMethod(target);
+    /** A listener or callback may catch an error after the guard's last statement, and the commit would still succeed. */
+    private void endEffect(boolean commits) throws SQLException {
+        boolean isLost = commits && hasFailed && (hasLostWrites || isAborted(target));
+        isOfEffect = false;
+        hasFailed = false;
+        hasLostWrites = false;
+        if (isLost) {
+            target.rollback();
+            throw new AssentException("CONFLICT", "the guarded work has been rolled back by an SQL error that a listener or "
+                    + "callback has caught during the commit. Let that exception pass", null);
         }
-        Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, pools.workerWrites(), null, method,
-                sql, () -> Jdbc.forward(statement, method, args));
+    }
+
+    protected Object invokeStatement(StatementWatch watch, Statement statement, Method method, Object[] args, String prepared)
+            throws Throwable {
+        if (!method.getName().startsWith("execute")) {
+            return Jdbc.forward(statement, method, args);
+        }
+        if (!outside && pools.hasLocalManager() && TransactionSynchronizationManager.isSynchronizationActive()) {
+            LocalScope.find().hasUsedOwnDatabase = true;
+        }
+        isOfEffect = isOfEffect || OwnSql.find() == OwnSql.GUARD && GuardScope.isOpen();
         try {
-            Object result = scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
-            isOfGuard |= scope != null && OwnSql.find() == OwnSql.GUARD;
-            if (!hasEffectWrite && !hasUncommittedWrite
-                    && (isOfGuard || pools.unguardedWrites().guardedWork().findWork() != null)) {
-                hasEffectWrite = Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result) && !target.getAutoCommit();
-            }
-            return result;
+            return watch.execute(outside && pools.isInScope() ? this : null, findThreadRule(), null, method,
+                    Jdbc.findSql(prepared, args), () -> Jdbc.forward(statement, method, args));
         } catch (SQLException e) {
-            hasFailed = true;
+            hasFailed |= isOfEffect;
+            hasLostWrites |= isOfEffect && hasEndedTransaction(e);
             throw e;
         } finally {
             if (watch.isStreaming()) {
                 streams.removeIf(earlier -> !earlier.isStreaming());
                 streams.add(watch);
             }
+        }
+    }
+
+    /** The rule for the thread's next statement, or null. */
+    protected WriteRule findThreadRule() {
+        return null;
+    }
+
+    public static boolean hasEndedTransaction(SQLException error) {
+        return MYSQL_ABORTED.contains(error.getErrorCode()) || RECONNECTED.equals(error.getSQLState());
+    }
+
+    /** PostgreSQL reports that state with each response, whichever of the driver's objects has got the error. */
+    public static boolean isAborted(Connection connection) {
+        Class<?> type = TRANSACTION_STATE == null ? null : TRANSACTION_STATE.getDeclaringClass();
+        try {
+            return type != null && connection.isWrapperFor(type)
+                    && String.valueOf(ReflectionUtils.invokeMethod(TRANSACTION_STATE, connection.unwrap(type))).equals("FAILED");
+        } catch (SQLException | RuntimeException e) { // it has been closed
+            return false;
         }
     }
 
@@ -224,10 +219,5 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             hasUncommittedWrite = true;
             pools.checkIfReleased(target, () -> hasUncommittedWrite, () -> noteEnd("close", null));
         }
-    }
-
-    @Override
-    public void noteUncheckedQuery() {
-        pools.noteUncheckedQuery(name);
     }
 }

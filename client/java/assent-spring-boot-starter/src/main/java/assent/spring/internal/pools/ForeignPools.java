@@ -1,24 +1,11 @@
 package assent.spring.internal.pools;
 
-import assent.client.AssentClient;
-import assent.client.internal.CallThreads;
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardScope;
-import assent.client.internal.OwnSql;
-import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
-import assent.jta.internal.Jdbc;
-import assent.jta.internal.WorkerWrites;
-import assent.jta.internal.WriteRule;
-import assent.jta.internal.cluster.EscapeLog;
-import assent.spring.CommitRules;
-import assent.spring.Handover;
-import assent.spring.LocalWrite;
-import assent.spring.Outbox;
-import assent.spring.UnguardedWrites;
+import assent.jta.internal.GuardedThread;
 import assent.spring.internal.Routes;
-import assent.spring.internal.boot.AssentProperties;
 import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Modifier;
@@ -26,6 +13,7 @@ import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Collections;
+import java.util.List;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.concurrent.ConcurrentHashMap;
@@ -61,18 +49,17 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
     private static final System.Logger LOG = System.getLogger("assent.spring");
 
     private final ListableBeanFactory beans;
-    private final AssentProperties properties;
-    private final WorkerWrites workerWrites;
-    private final UnguardedWrites unguardedWrites;
+    private final boolean isStrict;
+    private final List<String> outsideSources;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
-    private final Set<String> warnedOfQuery = ConcurrentHashMap.newKeySet();
+    private final Set<String> warnedOfBare = ConcurrentHashMap.newKeySet();
     /** Those that are watched already, or must not be. A bean of another scope than singleton may come and go. */
     private final Set<DataSource> knownSources = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
-    private volatile boolean hasOutbox;
     /** Null without JTA. */
     private volatile AssentJta jta;
-    /** Null until the application has started. */
-    private volatile EscapeLog escapes;
+    private volatile boolean hasStarted;
+    /** Null without the diagnostics. */
+    private volatile Watcher watcher;
 
     /** A proxy returns itself instead of its target, unless a {@link RawTargetAccess} declares the method. */
     public interface PoolIdentity extends InfrastructureProxy, RawTargetAccess {
@@ -80,71 +67,39 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
         Object getWrappedObject();
     }
 
-    private final class Calls implements WorkerWrites.Calls {
-        @Override
-        public String findTransactionName() {
-            return TransactionSynchronizationManager.getCurrentTransactionName();
-        }
+    /** Lets the diagnostics see the statements of connections. */
+    public interface Watcher {
+        /** Whether they need the connection that the thread is taking, although the library does not. */
+        boolean watchesThread(boolean isHikari);
 
-        @Override
-        public WorkerWrites.Origin findCall(WorkerWrites.Origin otherwise) {
-            return escapes != null && isInScope() ? Handover.find(isInJta() ? jta : null, escapes) : otherwise;
-        }
-
-        @Override
-        public WriteRule findOwnRule() {
-            return unguardedWrites.findRule();
-        }
-
-        @Override
-        public void noteEnd(Object connection, String method) {
-            unguardedWrites.guardedWork().noteEnd(connection, method);
-        }
+        ForeignConnection watch(Connection target, ForeignPools pools, String name, boolean outside);
     }
 
-    public ForeignPools(ListableBeanFactory beans, AssentProperties properties) {
+    public ForeignPools(ListableBeanFactory beans, boolean isStrict, List<String> outsideSources) {
         this.beans = beans;
-        this.properties = properties;
-        this.workerWrites = new WorkerWrites(properties.writingThreads(), new Calls());
-        this.unguardedWrites = new UnguardedWrites(beans, properties, this::isInJta, this::fail);
+        this.isStrict = isStrict;
+        this.outsideSources = outsideSources;
     }
 
     @Override
     public void afterSingletonsInstantiated() {
-        for (String name : properties.outsideDatasources()) {
+        for (String name : outsideSources) {
             if (!beans.containsBean(name) || !beans.isTypeMatch(name, DataSource.class)) {
                 throw new IllegalArgumentException("assent.outside-datasources: there is no DataSource bean '" + name + "'");
             }
         }
         jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
-        CommitRules.watch(beans, method -> {
-            if (!isInJta()) { // its manager reports that itself
-                unguardedWrites.guardedWork().noteKeptWork(method);
-            }
-        });
-        if (jta != null || hasOutbox) {
-            unguardedWrites.guardedWork().watchEntities(jta);
-        }
-        beans.getBeanProvider(AssentClient.class).stream().findFirst().ifPresent(client -> escapes = new EscapeLog(client));
-    }
-
-    @Override
-    public Object postProcessBeforeInitialization(Object bean, String name) {
-        Handover.decorateExecutor(bean, workerWrites, this::isInScope);
-        return bean;
+        watcher = beans.getBeanProvider(Watcher.class).getIfUnique();
+        hasStarted = true;
     }
 
     /** Spring's delegating data sources may lend a transaction's own connection, so only their targets are watched. */
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
-        unguardedWrites.guardedWork().noteBean(bean);
-        if (bean instanceof Outbox) {
-            hasOutbox = true;
-        }
         if (!(bean instanceof DataSource source)) {
             return bean;
         }
-        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name, false);
+        DataSource result = outsideSources.contains(name) ? source : watchSource(source, name, false);
         knownSources.add(result);
         return result;
     }
@@ -265,26 +220,26 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
 
     /** A local manager suspends the synchronizations before it takes the connection of its own transaction. */
     private Connection watch(Connection connection, String name, Object pool) throws SQLException {
-        if (escapes == null) {
+        if (!hasStarted) {
             return connection;
         }
         // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
         boolean isHikari = connection.getClass().getName().startsWith("com.zaxxer.hikari.");
         boolean isBare = !TransactionSynchronizationManager.isSynchronizationActive() && isInJta() && !isBeginningTransaction();
-        if (isBare && !isHikari && !connection.isWrapperFor(Framework.Tracked.class) && warnedOfQuery.add(name)) {
+        if (isBare && !isHikari && !connection.isWrapperFor(Framework.Tracked.class) && warnedOfBare.add(name)) {
             LOG.log(Level.WARNING, "A connection of the DataSource bean ''{0}'' takes no part in the JTA transaction, and its "
                     + "writes commit by themselves. Use a pool of assent, or list the bean in assent.outside-datasources", name);
         }
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 ? GuardScope.isOpen() ? !isGeneratingId() : isInJta() && !hasLazyTransaction(pool) : isBare && isHikari;
-        boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
-        hasLocalManager |= isHikari && isInJta();
-        boolean mayHaveMessages = isHikari && (hasOutbox || CallThreads.isListener());
-        if (!outside && !hasLocalManager && !mayHaveMessages && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
-                || connection.isWrapperFor(Framework.Tracked.class)) {
+        boolean isNeeded = outside || hasLocalManager() || GuardedThread.find() != null
+                || watcher != null && watcher.watchesThread(isHikari);
+        if (!isNeeded || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;
         }
-        return ForeignConnection.open(connection, this, name, outside && !ForeignScope.isConnecting());
+        outside &= !ForeignScope.isConnecting();
+        return (watcher == null ? new ForeignConnection(connection, this, name, outside)
+                : watcher.watch(connection, this, name, outside)).open();
     }
 
     /** Hibernate deliberately advances a table of ids in a transaction of its own. */
@@ -302,16 +257,8 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
         return jta != null && jta.isActive();
     }
 
-    /** The statement is in a transaction of a local manager. An inner guard has rows of its own. */
-    void checkLocalStatement(String name, String sql) {
-        if (!isInJta() || !Jdbc.startsWithWrite(sql) || OwnSql.find() != null || GuardScope.isOpen()) {
-            return;
-        }
-        if (jta.isLibraryTransaction() && !isGeneratingId()) {
-            unguardedWrites.warnOfOtherManager(name);
-        } else if (TransactionSynchronizationManager.isSynchronizationActive() && jta.getResource(LocalWrite.class) == null) {
-            TransactionSynchronizationManager.registerSynchronization(new LocalWrite(jta, name)); // a set ignores an equal one
-        }
+    boolean hasLocalManager() {
+        return jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
     }
 
     boolean isInScope() {
@@ -319,15 +266,7 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
     }
 
     boolean refusesWrites() {
-        return properties.isStrict() || isInJta() && jta.refusesOutsideWrites();
-    }
-
-    public WorkerWrites workerWrites() {
-        return workerWrites;
-    }
-
-    public UnguardedWrites unguardedWrites() {
-        return unguardedWrites;
+        return isStrict || isInJta() && jta.refusesOutsideWrites();
     }
 
     Framework framework() {
@@ -354,22 +293,12 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
                 + "Propagation.NOT_SUPPORTED or list the bean in assent.outside-datasources";
     }
 
-    void noteUncheckedQuery(String name) {
-        if (warnedOfQuery.add(name)) {
-            LOG.log(Level.WARNING, "A query through the DataSource bean ''{0}'' runs outside the transaction, and may call a "
-                    + "function that writes. Set assent.strict=true to refuse such a write, or list the bean in "
-                    + "assent.outside-datasources", name);
-        }
-    }
-
     /** An effect without JTA is not failed, because it may have committed with SQL, or meant to discard the write. */
     void noteLostWrite(String name) {
         String reason = "a write through the DataSource bean '" + name + "' was never committed, because its connection has no "
                 + "auto-commit and takes no part in the transaction. Use a pool of assent, or JdbcTemplate in an effect";
         if (isInJta()) {
             fail(new SQLException(reason, "25000"));
-        } else {
-            Warnings.SPRING.reportMistake(reason);
         }
     }
 
@@ -380,7 +309,7 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
         if (isInJta()) {
             jta.noteOutsideWrite(explain(name));
         } else if (GuardScope.isOpen()) {
-            LocalScope.find().noteEscape(escapes, explain(name));
+            LocalScope.find().escape = explain(name);
         }
     }
 }

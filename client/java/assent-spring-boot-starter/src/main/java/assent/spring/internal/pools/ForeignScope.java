@@ -3,7 +3,6 @@ package assent.spring.internal.pools;
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardScope;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
 import assent.jta.internal.Framework;
 import assent.spring.internal.jpa.ForeignUnit;
 import java.lang.System.Logger.Level;
@@ -202,11 +201,6 @@ public class ForeignScope implements TransactionSynchronization {
 
         private void prepareConnection(Connection taken) throws SQLException {
             Object tracked = taken.isWrapperFor(Framework.Tracked.class) ? taken.unwrap(Framework.Tracked.class) : null;
-            if (tracked == null && GuardScope.isSuspended() && !definition.isReadOnly()) {
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, "an effect of the guard uses its pool "
-                        + "outside its transaction, as with REQUIRES_NEW. If that writes, the write stays after a failure, and a "
-                        + "retry repeats it. Write it in the same transaction");
-            }
             if (tracked == null || ForeignConnection.findTarget(tracked) != tracked) {
                 if (isTransactional && definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
                     oldIsolation = taken.getTransactionIsolation();

@@ -1,23 +1,15 @@
 package assent.spring.internal.pools;
 
 import assent.client.AssentException;
-import assent.client.internal.OwnSql;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
 import assent.jta.internal.Framework;
-import assent.jta.internal.WorkerWrites;
 import assent.jta.internal.WriteRule;
-import assent.spring.BoundSessions;
-import assent.spring.MonitorCheck;
-import assent.spring.UncoveredWrite;
-import assent.spring.internal.BootClasses;
+import assent.jta.internal.engine.Diagnostics;
 import assent.spring.internal.Mappers;
 import assent.spring.internal.Routes;
-import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.util.Map;
-import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
@@ -31,10 +23,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
 public record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict,
-        boolean refusesAllDoubts, boolean hasCache, MonitorCheck monitors, WorkerWrites workerWrites)
-        implements Framework, WriteRule {
-    private static final System.Logger LOG = System.getLogger("assent.spring");
-    private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
+        boolean refusesAllDoubts) implements Framework, WriteRule {
     private static final String DATABASE = "this database, where a write commits by itself";
 
     boolean hasLocalManager() {
@@ -43,16 +32,13 @@ public record SpringFramework(AssentJta jta, String localManager, boolean sideMa
 
     @Override
     public WriteRule findAutoCommitRule() {
-        if (!hasSpringTransaction() || !hasLocalManager() && OwnSql.find() != null) { // such as the set-up of a first step
-            return null;
-        }
-        return hasLocalManager() ? this : () -> UncoveredWrite.find(jta).noteCommit();
+        return hasLocalManager() && hasSpringTransaction() ? this : null;
     }
 
     /** A side manager's transaction that has not used its own database was evidently meant for assent's pools. */
     @Override
     public boolean refusesWrites() {
-        return (isStrict || sideManager) && isInLocalTransaction() && (isStrict || !LocalScope.find().hasUsedOwnDatabase());
+        return (isStrict || sideManager) && isInLocalTransaction() && (isStrict || !LocalScope.find().hasUsedOwnDatabase);
     }
 
     @Override
@@ -68,28 +54,10 @@ public record SpringFramework(AssentJta jta, String localManager, boolean sideMa
     }
 
     @Override
-    public void noteUncheckedQuery() {
-        if (!WARNED_OF_QUERY.get() && isInLocalTransaction() && !WARNED_OF_QUERY.getAndSet(true)) {
-            LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", explain(DATABASE));
-        }
-    }
-
-    @Override
     public void noteJoinedWrite() {
         if (Mappers.clearCaches()) {
-            jta.reportListedDoubt(DoubtfulWork.CACHES, "a joined request writes, but MyBatis's second-level cache does not wait "
-                    + "for the commit, so others may fill it with the old rows. Do not cache what joined requests change");
+            jta.diagnostics().report(Diagnostics.Finding.MAPPER_CACHE, null);
         }
-    }
-
-    @Override
-    public boolean isApplicationSession(Object session) {
-        return BootClasses.HAS_JPA && BoundSessions.lacks(jta, session);
-    }
-
-    @Override
-    public void noteRemoteWrite() {
-        monitors.check(jta, TransactionSynchronizationManager.getCurrentTransactionName());
     }
 
     @Override
@@ -105,7 +73,7 @@ public record SpringFramework(AssentJta jta, String localManager, boolean sideMa
 
     private void noteEscape(String reason) {
         Warnings.SPRING.logOnce("Set assent.strict=true to refuse this: {0}", reason);
-        LocalScope.find().noteEscape(jta.escapeLog(), reason);
+        LocalScope.find().escape = reason;
     }
 
     private boolean isInLocalTransaction() {
