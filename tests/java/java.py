@@ -8,7 +8,7 @@
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
-    java.py BUILD CACHE bench [SECONDS]           steps, and the library against 0.3; 20 s a load; see bench/bench.py
+    java.py BUILD CACHE bench [SECONDS [PART]]    the costs and rates of steps, and against 0.3; 20 s a load; see bench/bench.py
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
 import contextlib
@@ -186,7 +186,8 @@ def run_bench(build, cache, folder, arguments):
     with Servers(build, folder, durable=True) as servers:
         servers.start_databases()
         servers.start_cluster(3)
-        run_comparisons(servers, path, old_jars, describe(servers), float(arguments[0]) if arguments else 20)
+        run_comparisons(servers, path, old_jars, describe(servers), float(arguments[0]) if arguments else 20,
+                        arguments[1:] or ["costs", "rates"])
 
 
 def run_block(text, project, environment):

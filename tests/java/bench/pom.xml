@@ -21,6 +21,7 @@
   <dependencies>
     <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.4.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
   </dependencies>
   <!-- Each is named after the first version of Spring Boot that needs it. -->
   <profiles>

@@ -28,8 +28,8 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /**
  * Runs the loads that bench.py names. Each line of input is "LOAD SECONDS THREADS", and each line of output has the operations,
- * nanoseconds, CPU nanoseconds, requests to the cluster, round trips to the databases and milliseconds of compilation. With
- * the argument "library" it uses only what version 0.3 has.
+ * nanoseconds, CPU nanoseconds, requests to the cluster, round trips to the databases, CPU nanoseconds of {@link Costs} and
+ * milliseconds of compilation. Unless its argument is "orders", it uses only what version 0.3 has.
  */
 final class Worker {
     static final String POSTGRESQL = describe("TEST_POSTGRESQL");
@@ -57,7 +57,11 @@ final class Worker {
 
     public static void main(String[] args) {
         try {
-            Map<String, Load> loads = args[0].equals("library") ? createLibraryLoads() : Orders.createLoads();
+            Map<String, Load> loads = switch (args[0]) {
+                case "library" -> createLibraryLoads();
+                case "orders" -> Orders.createLoads();
+                default -> Costs.createLoads(args[0].equals("starter"));
+            };
             ExecutorService threads = Executors.newCachedThreadPool();
             BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
             for (String line = input.readLine(); line != null; line = input.readLine()) {
@@ -125,7 +129,7 @@ final class Worker {
     private static long[] readCounters() {
         Duration cpu = ProcessHandle.current().info().totalCpuDuration().orElseThrow();
         return new long[] {System.nanoTime(), cpu.toNanos(), REQUESTS.sum(), CountingSockets.WRITES.sum(),
-            ManagementFactory.getCompilationMXBean().getTotalCompilationTime()};
+            Costs.THREAD_CPU.sum(), ManagementFactory.getCompilationMXBean().getTotalCompilationTime()};
     }
 
     private static void measure(ExecutorService threads, Load load, double seconds, int count) throws Exception {
@@ -144,7 +148,7 @@ final class Worker {
         long elapsed = System.nanoTime() - before[0];
         Thread.sleep(100); // the library sends its last reports after 50 ms
         long[] after = readCounters();
-        System.out.printf("result %d %d %d %d %d %d%n", operations, elapsed, after[1] - before[1], after[2] - before[2],
-                after[3] - before[3], after[4] - before[4]);
+        System.out.printf("result %d %d %d %d %d %d %d%n", operations, elapsed, after[1] - before[1], after[2] - before[2],
+                after[3] - before[3], after[4] - before[4], after[5] - before[5]);
     }
 }
