@@ -529,7 +529,8 @@ int outbox_call_adopt(struct resource_call *call, struct node *node, const struc
                        .created = true};
     outbox_table_init(&c->table, found);
     c->table.stored.owner[0] = 0;
-    const int status = start_call(c, NULL, NULL);
+    const char *why = NULL;
+    const int status = start_call(c, NULL, &why);
     if (status == ASSENT_OK)
         LIST_INSERT_HEAD(&node->relay->jobs, &c->job, link);
     else
