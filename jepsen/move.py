@@ -230,12 +230,13 @@ def move_and_restore(workload: Workload, mover: Mover, source: int, lost: int, i
     history.restores += 1
     time.sleep(2)  # for the clients to try the restored cluster
     mover.passed.clear()
-    for row in cluster.call("GET", "/transactions?outcome=IN_DOUBT", None, NAMESPACE)["transactions"]:
+    until(lambda: cluster.ctl("clock", "advance").returncode == 0, "the counters are advanced")
+    status, text = cluster.send("GET", "/api/v1/transactions?outcome=IN_DOUBT", None, NAMESPACE)
+    for row in json.loads(text)["data"]["transactions"] if status != 410 else []:
         cluster.call("POST", f"/transaction/{row['xid']}/force", {"by": "jepsen", "reason": "it has ended since"}, NAMESPACE)
     if is_backup_older:
         mover.repeat_command(source, "--force")
     cluster.call("POST", "/namespace/confirm", {"all": True})
-    until(lambda: cluster.ctl("clock", "advance").returncode == 0, "the counters are advanced")
     until(lambda: cluster.ctl("settings", "set", "presumeAbort:=true", "--reason", "restored").returncode == 0, "it is set")
     workload.set_repeating(False)
     await_acceptance(history, 1 - source)
