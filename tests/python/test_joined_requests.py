@@ -30,7 +30,6 @@ import assent
 import assent.requests
 from assent._base.blocking import run
 from assent._databases.tables import TABLES_HEADER
-from assent._diagnostics import catalog
 from assent._services import joined as _joined
 from assent._steps.steps import DONE
 
@@ -384,13 +383,6 @@ def callback_url():
     """Accepts the compensations of steps."""
     with servers.serve(lambda request: (200, DONE)) as url:
         yield url
-
-
-@pytest.fixture
-def own_objects(monkeypatch):
-    """Other tests leave routines and triggers, so only those whose names begin with own_ count."""
-    sql = catalog.INDIRECT_OBJECTS.replace("limit", "and left(n, 4) = 'own_' limit")
-    monkeypatch.setattr(catalog, "INDIRECT_OBJECTS", sql)
 
 
 @pytest.fixture

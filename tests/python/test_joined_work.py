@@ -36,7 +36,7 @@ from assent._diagnostics.sql_patterns import split_condition
 
 caller, client = test_joined_requests.caller, test_joined_requests.client
 no_atomic_requests, service = test_joined_requests.no_atomic_requests, test_joined_requests.service
-own_objects, settings = test_joined_requests.own_objects, test_joined_requests.settings
+settings = test_joined_requests.settings
 callback_url = test_joined_requests.callback_url
 UNSEEN = "does not see that change"
 

@@ -90,8 +90,8 @@ def test_a_framework_without_an_expected_member_is_refused_on_import(removal, mo
 
 
 def test_a_steps_annotations_may_be_imported_only_for_the_type_checker(tmp_path):
-    """Python 3.14 defers them without being asked, and evaluates them when a signature is read."""
-    program = "from __future__ import annotations" * (sys.version_info < (3, 14)) + """
+    # Python 3.14 defers them without being asked, and evaluates them when a signature is read.
+    program = "from __future__ import annotations" * (sys.version_info < (3, 14)) + '''
 import typing, sqlalchemy, assent
 if typing.TYPE_CHECKING:
     from shop import Receipt, Session
@@ -103,5 +103,5 @@ def debit(session: Session, amount: int) -> Receipt:
     return session.scalar(sqlalchemy.select(amount))
 
 print(debit(3))
-"""
+'''
     assert subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True, timeout=60) == "3\n"

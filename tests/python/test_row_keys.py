@@ -25,7 +25,7 @@ from assent._diagnostics import catalog
 from assent._diagnostics.sql_patterns import read_locked_row
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
-own_objects, settings = test_joined_requests.own_objects, test_joined_requests.settings
+settings = test_joined_requests.settings
 UNSEEN = "does not see that change"
 
 

@@ -388,7 +388,7 @@ def test_a_nested_step_has_its_own_transaction(shop, client):
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "asgi-mysqlclient-mariadb"], False, "pedantic")
-def test_a_write_after_a_nested_step(shop, client, caplog):
+def test_a_write_after_a_nested_step(shop, client, own_objects, caplog):
     async def call_inner(handle):
         await shop.call(shop.saga, 7, inner)
         await shop.add(handle, 1)

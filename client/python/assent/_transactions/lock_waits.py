@@ -4,7 +4,7 @@ That request is prepared, and keeps its locks until the caller commits, which wa
 database nor the cluster sees the complete cycle.  While a request is slow, it is therefore watched from a second
 connection, but only if the cluster knows a prepared relative, or one of its callers is a block of this process.
 A step likewise waits in vain for the transaction or step that has called it, and a request for another transaction
-that waits for this one (see _deadlocks.py).
+that waits for this one (see deadlocks.py).
 
 A synchronous session in an async handler closes a similar cycle: it stops the event loop, which the request that holds
 the lock needs in order to respond.
