@@ -91,7 +91,7 @@ class Maven:
                 sys.exit(f"the application cannot be built: see {log}")
 
     def run(self, folder: Path, environment: dict[str, str], with_library: bool) -> list[Path]:
-        reports = "target/**/TEST-*.xml"
+        reports, arguments = "target/**/TEST-*.xml", ["-B", "-o", "-Dmaven.test.failure.ignore"]
         for report in self.options.checkout.glob(reports):
             report.unlink()
         if with_library:
@@ -102,11 +102,12 @@ class Maven:
                     f"pattern={folder}/warnings%u.log", "append=true", "level=WARNING",
                     "formatter=java.util.logging.SimpleFormatter")))
             logging = f"-Djava.util.logging.config.file={folder}/logging.properties"
+            arguments.append(logging)  # or a POM that sets the property would win
             environment |= {"ASSENT_NODES": environment["ASSENT_ENDPOINTS"], "LOGGING_LEVEL_ASSENT": "warn",
                             "ASSENT_STEPS_URL": environment["GUEST_URL"],
                             "JAVA_TOOL_OPTIONS": f"{os.environ['JAVA_TOOL_OPTIONS']} {logging}"}
         with self.write_pom(with_library) as pom:
-            run_command(self.options, ["-B", "-o", "-f", pom, "-Dmaven.test.failure.ignore"], environment, folder / "output.log")
+            run_command(self.options, [*arguments, "-f", pom], environment, folder / "output.log")
         return [Path(shutil.copy(report, folder)) for report in self.options.checkout.glob(reports)]
 
 
