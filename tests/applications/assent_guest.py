@@ -35,7 +35,7 @@ def set_up_django() -> None:
     from django.core.handlers.wsgi import WSGIHandler
     from django.db import connection
 
-    settings.MIDDLEWARE = [*settings.MIDDLEWARE, "assent.django.JoinMiddleware"]
+    settings.MIDDLEWARE = ["assent.django.JoinMiddleware", *settings.MIDDLEWARE]
     settings.ASSENT_STEPS, settings.ASSENT_SERVICE_URL = [__name__], os.environ["GUEST_URL"]
 
     def execute(sql: str) -> None:
