@@ -88,6 +88,7 @@ add_library(assent_statemachine STATIC
     transactions/database.c
     transactions/business/database_use.c
     transactions/decision.c
+    transactions/delegate.c
     transactions/doubt.c
     transactions/fate.c
     transactions/operator/import.c

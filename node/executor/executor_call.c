@@ -170,12 +170,12 @@ static_assert((int)CALL_SUCCESS == SM_OUTCOME_SUCCESS && (int)CALL_FAILURE == SM
                   (int)CALL_ONGOING == SM_OUTCOME_ONGOING && (int)CALL_ERROR == SM_OUTCOME_ERROR,
               "outcomes convert by a cast");
 
-/* A login page or a catch-all route also responds with 200. */
-static bool is_step_done(const struct caller_call *http)
+/* A login page or a catch-all route also responds with 200, and a gateway may respond with 409. */
+static bool has_step_result(const struct caller_call *http, const char *expected)
 {
     struct assent_bytes value;
     return members_find(members_trim(caller_answer(http)), "step", &value) &&
-           bytes_equal(value, bytes_of("\"done\""));
+           bytes_equal(value, bytes_of(expected));
 }
 
 static enum sm_outcome classify_native(const struct call *c, int status, bool *unreadable)
@@ -184,7 +184,9 @@ static enum sm_outcome classify_native(const struct call *c, int status, bool *u
     const enum call_outcome word = must_succeed ? CALL_SUCCESS : find_word(c->http);
     const enum call_outcome outcome = call_outcome_classify(status, word, must_succeed);
     *unreadable = word == CALL_ERROR && outcome == CALL_ERROR;
-    if (outcome == CALL_SUCCESS && c->is_step && !is_step_done(c->http)) {
+    const bool decides = outcome == CALL_SUCCESS || (outcome == CALL_FAILURE && c->op == SM_OP_QUERY);
+    if (decides && c->is_step &&
+        !has_step_result(c->http, outcome == CALL_SUCCESS ? "\"done\"" : "\"absent\"")) {
         *unreadable = true;
         return SM_OUTCOME_ERROR;
     }

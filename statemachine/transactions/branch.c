@@ -18,6 +18,7 @@
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/result.h"
@@ -312,9 +313,12 @@ void branch_event(struct apply *a, struct assent_bytes xid, const struct txn *t,
 static int whole_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     enum sm_op op = t->mode == TXN_MODE_WORKFLOW ? SM_OP_CALLBACK : SM_OP_QUERY;
-    if (t->status != TXN_ACTIVE || t->whole_due_us == 0 || t->whole_attempts != r->attempt || r->op != op)
+    const bool is_open = t->status == TXN_ACTIVE || delegate_is_open(t);
+    if (!is_open || t->whole_due_us == 0 || t->whole_attempts != r->attempt || r->op != op)
         return report_stale(a, "the transaction is not in that phase");
-    if (r->op == SM_OP_QUERY)
+    if (delegate_is_open(t))
+        delegate_take_report(a, xid, t, r);
+    else if (r->op == SM_OP_QUERY)
         message_query_report(a, xid, t, r);
     else
         workflow_callback_report(a, xid, t, r);

@@ -6,6 +6,7 @@
 
 #include "statemachine/resources/resource.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
 
 #define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */
@@ -17,7 +18,7 @@ static bool is_decided(const struct txn *t)
 
 static bool awaits_sender(const struct txn *t)
 {
-    return t->outbox && !is_decided(t);
+    return (t->outbox && !is_decided(t)) || delegate_is_open(t);
 }
 
 /* Skipping the query of a message commits it.  A message that continues is decided by its sender, and a
@@ -42,7 +43,7 @@ static bool needs_evidence(struct store_txn *store, struct assent_bytes xid, con
     const bool has_databases = t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT;
     struct branch_plan plan;
     uint32_t ordinal;
-    if (kind == DECIDES_NOTHING)
+    if (kind == DECIDES_NOTHING || delegate_is_open(t))
         return false;
     if (kind == DECIDES_SKIP)
         return branch_load(store, xid, d->branch, &ordinal, &plan) && database_has(&plan);
@@ -282,6 +283,9 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                    "it was settled after a restore, and services cannot be asked", bytes_of(""));
     if (a->level >= LEVEL_SKIP_FLAGGED && kind == DECIDES_SKIP && entry == NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
+    if (delegate_is_open(t) && kind != DECIDES_NOTHING)
+        raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has decided without the caller's row",
+                   bytes_of(""));
     if (d->kind == DECIDES_STOP && nest_inside(a->txn, t)) {
         const bool voted = txn_stands(t) == TXN_PREPARING || txn_stands(t) == TXN_COMMITTING;
         raise_flag(flag, voted ? TXN_OUTCOME_HEURISTIC : TXN_OUTCOME_UNVERIFIED,

@@ -1,6 +1,7 @@
 /* Puts transactions in doubt after a restore, and settles them. */
 #include "statemachine/transactions/doubt.h"
 
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/nest.h"
@@ -52,7 +53,7 @@ static bool is_marked_mode(enum txn_mode mode, bool all)
 static void mark_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool all)
 {
     t->restored = true;
-    if (all && !(t->status == TXN_PREPARING && nest_inside(a->txn, t)))
+    if (all && !delegate_is_open(t) && !(t->status == TXN_PREPARING && nest_inside(a->txn, t)))
         doubt_raise(a, xid, t);
     else
         txn_save(a, xid, t);

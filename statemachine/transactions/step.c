@@ -11,13 +11,13 @@ struct step_path {
     struct store_key xids[NEST_DEPTH_MAX + 1];
 };
 
-static bool can_own_steps(const struct txn *t)
+bool step_can_own(const struct txn *t)
 {
     return txn_two_phase(t->mode) && !t->execute && t->style == SM_STYLE_NATIVE &&
            (t->order == TXN_PARALLEL || t->order == TXN_REVERSE);
 }
 
-static int check_url(struct apply *a, const char *field, struct assent_bytes url)
+int step_check_url(struct apply *a, const char *field, struct assent_bytes url)
 {
     if (url.size == 0)
         return ASSENT_OK;
@@ -50,8 +50,8 @@ static int parse_plan(struct apply *a, struct branch_plan *plan)
     if (plan->step.size > 0 && plan->signing_key.size < STEP_KEY_BYTES_MIN)
         return refuse(a, ASSENT_INVALID, "signingKey: a step needs one of at least %d bytes",
                       STEP_KEY_BYTES_MIN);
-    const int rv = check_url(a, "confirmUrl", plan->url[SM_OP_CONFIRM]);
-    return rv == ASSENT_OK ? check_url(a, "cancelUrl", plan->url[SM_OP_CANCEL]) : rv;
+    const int rv = step_check_url(a, "confirmUrl", plan->url[SM_OP_CONFIRM]);
+    return rv == ASSENT_OK ? step_check_url(a, "cancelUrl", plan->url[SM_OP_CANCEL]) : rv;
 }
 
 static bool matches_incarnation(struct assent_bytes given, const struct txn *t)
@@ -67,7 +67,7 @@ static int find_owner(struct apply *a, struct step_path *path, struct txn *t)
     struct assent_bytes xid = arg_bytes(a->command, TXN_STEP_XID);
     if (!txn_load(a->txn, xid, t) || !matches_incarnation(arg_bytes(a->command, TXN_STEP_INCARNATION), t))
         return txn_not_found(a, xid);
-    if (!can_own_steps(t))
+    if (!step_can_own(t))
         return refuse(a, ASSENT_INVALID,
                       "a step needs a TCC, XA or AT transaction of this API, without execute or the order "
                       "forward");
@@ -81,7 +81,7 @@ static int find_owner(struct apply *a, struct step_path *path, struct txn *t)
         if (t->status != TXN_ACTIVE)
             return txn_decided(a, t);
         if (path->n > NEST_DEPTH_MAX || t->parent.size == 0 || !txn_load(a->txn, t->parent, &parent) ||
-            !can_own_steps(&parent))
+            !step_can_own(&parent))
             return ASSENT_OK;
     }
 }

@@ -23,6 +23,7 @@
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga/saga.h"
@@ -287,7 +288,8 @@ int txn_skip(struct apply *a, struct assent_bytes xid, struct txn *t, struct ass
 {
     struct kept k;
     uint32_t ordinal;
-    if (t->outbox && txn_stands(t) == TXN_ACTIVE && bytes_equal(branch, bytes_of(SM_WHOLE))) {
+    const bool is_queried = (t->outbox && txn_stands(t) == TXN_ACTIVE) || delegate_is_open(t);
+    if (is_queried && bytes_equal(branch, bytes_of(SM_WHOLE))) {
         skip_query(a, xid, t);
         return ASSENT_OK;
     }

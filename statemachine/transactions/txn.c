@@ -2,7 +2,7 @@
  *
  *   ACTIVE --txn_vote()--> COMMITTING --txn_finish()--> COMMITTED
  *     | \                      ^
- *     |  '--txn_vote()--> PREPARING          nested: the transaction around it decides (nest.c)
+ *     |  '--txn_vote()--> PREPARING          the transaction around it decides (nest.c), or its caller (delegate.h)
  *     |                        v
  *     '-----txn_back()--> ROLLING_BACK --txn_finish()--> ROLLED_BACK
  *
@@ -31,6 +31,7 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/message/outbox.h"
@@ -379,6 +380,8 @@ int txn_commit(struct apply *a)
     MARK_IF(COMMIT_AGAIN, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_ROLLING_BACK || stands == TXN_ROLLED_BACK)
         return refuse_commit(a, &t);
+    if (delegate_is_open(&t))
+        return delegate_refuse_decision(a);
     if (t.mode == TXN_MODE_SAGA)
         return refuse(a, ASSENT_INVALID, "a saga commits when its last step is done");
     if (t.mode == TXN_MODE_MESSAGE || t.mode == TXN_MODE_WORKFLOW)
@@ -513,6 +516,8 @@ int txn_rollback(struct apply *a)
     MARK_IF(ROLLBACK_TOO_LATE, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED || waits)
         return txn_decided(a, &t);
+    if (delegate_is_open(&t))
+        return delegate_refuse_decision(a);
     if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
         return refuse(a, ASSENT_INVALID, "a workflow is ended by who runs it");
     txn_flag(a, xid, &t, outcome, arg_bytes(a->command, TXN_ROLLBACK_REASON));

@@ -13,7 +13,7 @@
  *   RUNNING        actions or tries are called: token set, `pending` of them have not
  *                  succeeded, the timer of the deadline as above
  *   PREPARING      it has voted and waits for the transaction around it: token set, nothing
- *                  is due
+ *                  is due.  Or it waits for its caller's database, whose query is due (delegate.h)
  *   COMMITTING     decided, which never changes (but see txn_turn()): token and decided_us set,
  *                  no deadline, something pending.  Nothing is due while a message `waits` (ordering.h)
  *   ROLLING_BACK   the same; while it `waits` for its children, only its prepared branches are due
@@ -126,7 +126,7 @@ struct txn {
     enum sm_protocol protocol;
     enum txn_order order;
     bool headers;             /* has headers for all calls */
-    bool callback;            /* has a URL of its own: a message's query, a workflow's callback */
+    bool callback;            /* has a URL of its own: a query, or a workflow's callback */
     bool execute;             /* the coordinator calls the tries */
     bool result;              /* a workflow left a result */
     bool keeps_results;       /* a branch has keepResult */

@@ -8,6 +8,7 @@
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/workflow.h"
 
 /* A transaction's answer holds this much of its branches; 10,000 branches with payloads would
@@ -144,20 +145,22 @@ static uint32_t mode_pairs(const struct txn *t)
     case TXN_MODE_WORKFLOW:
         return WORKFLOW_PAIRS;
     default:
-        return 0;
+        return t->callback ? 3 : 0;
     }
+}
+
+static void write_query(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    codec_pair_text(a->out, "queryUrl", txn_callback_load(a->txn, xid).url);
+    wall_pair(a->wall, a->out, "nextQueryUs", t->whole_due_us);
+    codec_pair_uint(a->out, "queries", t->whole_attempts);
 }
 
 static void write_message(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
-    struct assent_bytes url = {NULL, 0}, row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
-    if (row.size > 0)
-        url = row_take_bytes(&row);
     codec_pair_bool(a->out, "concurrent", t->order == TXN_PARALLEL);
     codec_pair_uint(a->out, "delayMs", t->delay_ms);
-    codec_pair_text(a->out, "queryUrl", url);
-    wall_pair(a->wall, a->out, "nextQueryUs", t->whole_due_us);
-    codec_pair_uint(a->out, "queries", t->whole_attempts);
+    write_query(a, xid, t);
     ordering_show(a, xid, t);
 }
 
@@ -190,6 +193,8 @@ void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn 
         write_message(a, xid, t);
     } else if (workflow) {
         workflow_write(a, xid, t);
+    } else if (t->callback) {
+        write_query(a, xid, t);
     }
     codec_pair_cstr(a->out, "suspendedFrom",
                     t->suspended_from != 0 ? txn_status_name(t->suspended_from) : "");

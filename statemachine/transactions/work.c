@@ -12,6 +12,7 @@
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
 static void work_key(struct store_key *k, int64_t due_us, struct assent_bytes xid, struct assent_bytes branch)
@@ -202,11 +203,11 @@ struct assent_bytes sm_work_xid(const struct sm_work *work, struct assent_bytes 
 /* What the call of a transaction as a whole needs. */
 static void whole_load(struct walk *w, struct sm_work *out)
 {
-    struct assent_bytes row = txn_row_get(w->txn, out->xid, TXN_ROW_CALLBACK);
-    assert(row.size > 0);
-    out->url = row_take_bytes(&row);
-    out->callback_name = row_take_bytes(&row);
-    out->payload = row_take_bytes(&row);
+    const struct txn_callback callback = txn_callback_load(w->txn, out->xid);
+    out->url = callback.url;
+    out->callback_name = callback.name;
+    out->payload = callback.payload;
+    out->signing_key = callback.signing_key;
     out->headers = out->statements = out->prepared_id = (struct assent_bytes){NULL, 0};
     out->forgotten_us = 0;
     out->timeout_ms = w->head.call_timeout_ms;

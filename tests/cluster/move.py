@@ -19,6 +19,7 @@ from protocols import PROTOCOLS, Node, access_key  # noqa: E402
 SOURCES, BUILD = map(os.path.abspath, sys.argv[1:])
 WHY = {"by": "ann", "reason": "a test"}
 SHOP = {"X-Assent-Namespace": "shop"}
+CALLERS_ROW = {"xid": "slow", "branch": "row"}
 
 
 def move(source: Cluster, target: Cluster, *more: str, namespace: str = "shop") -> subprocess.CompletedProcess[str]:
@@ -73,11 +74,14 @@ def the_check_names_all_that_is_missing(old: Cluster, new: Cluster, pg: Postgres
     old.call("DELETE", "/resource/unused")
 
 
-def an_open_transaction_keeps_the_namespace(old: Cluster, new: Cluster) -> None:
+def an_open_transaction_keeps_the_namespace(old: Cluster, new: Cluster, bank: str) -> None:
     old.call("POST", "/transaction/begin", {"xid": "slow", "timeoutMs": 0}, "shop")
     expect(move(old, new, "--wait", "100ms"), 1, "slow ACTIVE", "1 open transaction and 0 reviews")
     assert (read_status(old), read_status(new)) == ("LEAVING", "ARRIVING")
-    old.call("POST", "/transaction/commit", {"xid": "slow"}, "shop")
+    query = {"queryUrl": f"http://{bank}/query", "signingKey": "k" * 32, "timeoutMs": 3600000}
+    old.call("POST", "/transaction/delegate", CALLERS_ROW | query, "shop")
+    expect(move(old, new, "--wait", "100ms"), 1, "slow PREPARING", "1 open transaction and 0 reviews")
+    old.call("POST", "/transaction/conclude", CALLERS_ROW | {"committed": True}, "shop")
     expect(move(old, new, "--abandon"), 0, "stays in the source")
     assert (read_status(old), read_status(new)) == ("SERVED", "MOVED")
     expect(move(new, old), 1, "does not have the namespace")
@@ -107,6 +111,7 @@ def the_namespace_moves_with_all_that_it_has(old: Cluster, new: Cluster, pg: Pos
     run_page(old, new)
 
     assert submit(new, bank, "order-1")["created"] is False
+    assert new.call("POST", "/transaction/conclude", CALLERS_ROW | {"committed": False}, "shop")["status"] == "COMMITTED"
     copy = new.call("GET", "/transaction/order-1", None, "shop")
     assert copy["branches"][0]["payload"] == {"account": "alice", "amount": -1}, copy
     assert abs(copy["createdUs"] - original["createdUs"]) < 60e6, (copy, original)
@@ -289,7 +294,7 @@ def main() -> None:
         bank = old.start_bank("alice=1000")[1]
         await_level(old, new)
         the_check_names_all_that_is_missing(old, new, pg)
-        an_open_transaction_keeps_the_namespace(old, new)
+        an_open_transaction_keeps_the_namespace(old, new, bank)
         the_namespace_moves_with_all_that_it_has(old, new, pg, bank)
         archived_transactions_move_back(old, new, pg, bank)
         every_protocol_names_the_target(old, new)

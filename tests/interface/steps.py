@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The callbacks of declared steps: their signature, their order, and which response counts as success.
+"""The callbacks of declared steps and the query of a caller: their signature, their order, and which response counts.
 
     steps.py BUILD"""
 import hashlib
@@ -20,6 +20,7 @@ SIGNED = ["Assent-Xid", "Assent-Namespace", "Assent-Encoding", "Assent-Branch", 
 
 class Service(http.server.BaseHTTPRequestHandler):
     response = b"<html>Please log in</html>"
+    status = 200
     calls = []
 
     def do_POST(self):
@@ -27,9 +28,9 @@ class Service(http.server.BaseHTTPRequestHandler):
         parts = dict(part.split("=", 1) for part in self.headers["Assent-Signature"].split(","))
         lines = [parts["t"], "POST", self.path] + [self.headers.get(name, "") for name in SIGNED]
         digest = hmac.new(KEY.encode(), "".join(f"{line}\n" for line in lines).encode() + body, hashlib.sha256)
-        response = self.response
+        status, response = self.status, self.response
         self.calls.append((self.headers["Assent-Branch"], digest.hexdigest() == parts["v3"], json.loads(body), response))
-        self.send_response(200)
+        self.send_response(status)
         self.send_header("Content-Length", str(len(response)))
         self.end_headers()
         self.wfile.write(response)
@@ -55,8 +56,22 @@ def check_callbacks(cluster, url):
     done = [call[:3] for call in Service.calls if call[3] == Service.response]
     assert done == [("b", True, {"payload": [7], "resultKind": "JSON", "result": {"id": 1}}), ("a", True, [7])], done
     assert KEY not in json.dumps(cluster.call("GET", "/transaction/order"))
-    for path in cluster.folder.rglob("*"):
-        assert not path.is_file() or KEY.encode() not in path.read_bytes(), f"{path} holds the key"
+
+
+def check_queries(cluster, url):
+    """A gateway's 409 must not roll back what the caller has committed, nor a login page commit what it has not."""
+    for xid, status, result, end in ("kept", 200, "done", "COMMITTED"), ("lost", 409, "absent", "ROLLED_BACK"):
+        Service.status, Service.response = status, b"<html>Please log in</html>"
+        cluster.call("POST", "/transaction/begin", {"xid": xid})
+        delegation = {"xid": xid, "branch": "row", "queryUrl": url, "signingKey": KEY, "payload": [8], "timeoutMs": 0}
+        assert cluster.call("POST", "/transaction/delegate", delegation)["status"] == "PREPARING"
+        error = until(lambda: cluster.call("GET", f"/transaction/{xid}")["lastError"], "the page is an error")
+        assert "Please log in" in error and cluster.call("GET", f"/transaction/{xid}")["status"] == "PREPARING", error
+        Service.response = json.dumps({"step": result}).encode()
+        conclusion = {"xid": xid, "branch": "row", "committed": False}
+        assert cluster.call("POST", "/transaction/conclude?waitMs=60000", conclusion)["status"] == end
+        assert Service.calls[-1] == ("row", True, [8], Service.response), Service.calls[-1]
+        assert KEY not in json.dumps(cluster.call("GET", f"/transaction/{xid}"))
 
 
 def main(build):
@@ -65,6 +80,9 @@ def main(build):
         subprocess.run([f"{build}/client/ctl/assentctl", "key", "new", f"{folder}/keys"], check=True, stdout=subprocess.DEVNULL)
         with Cluster(build, options=["--seal-key-file", f"{folder}/keys"]) as cluster:
             check_callbacks(cluster, f"http://127.0.0.1:{server.server_port}/assent/steps/reserve")
+            check_queries(cluster, f"http://127.0.0.1:{server.server_port}/assent/steps/assent-caller")
+            for path in cluster.folder.rglob("*"):
+                assert not path.is_file() or KEY.encode() not in path.read_bytes(), f"{path} holds the key"
 
 
 if __name__ == "__main__":

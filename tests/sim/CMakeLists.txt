@@ -50,6 +50,9 @@ add_test(NAME sim_refusals COMMAND assent-sim --from 1000 --seeds 30)
 # In half of these, stores fall behind, and their nodes pause applying.
 add_test(NAME sim_apply_pauses COMMAND assent-sim --from 2000 --seeds 30)
 set_tests_properties(sim_apply_pauses PROPERTIES TIMEOUT 300 LABELS sim)
+# In half of these, a caller's local transaction may decide.
+add_test(NAME sim_delegations COMMAND assent-sim --from 3000 --seeds 30)
+set_tests_properties(sim_delegations PROPERTIES TIMEOUT 300 LABELS sim)
 add_test(NAME sim_repeats COMMAND assent-sim --seed 4711)
 # A machine burns while its leader, which nobody knows yet, takes another voter out.
 add_test(NAME sim_burns_in_a_change COMMAND assent-sim --seed 3888415798)

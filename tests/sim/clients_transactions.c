@@ -2,7 +2,7 @@
  *
  *   saga      submit; the coordinator does the rest
  *   tcc       begin with its branches, try each at its participant, commit or roll back,
- *             or vanish
+ *             or vanish; from seed DELEGATION_SEEDS on, it may leave the commit to a local transaction
  *   message   prepare with its deliveries, commit the local transaction or not, submit, roll
  *             back or vanish
  *   execute   begin with tries the coordinator calls */
@@ -12,9 +12,12 @@
 
 #include "assent/error.h"
 #include "clients.h"
+#include "common/codec/level.h"
 #include "oracle.h"
 
-enum { STEP_BEGIN, STEP_DECIDE, STEP_AGAIN, STEP_CONTRARY };
+#define DELEGATION_SEEDS 3000
+
+enum { STEP_BEGIN, STEP_DECIDE, STEP_AGAIN, STEP_CONTRARY, STEP_DELEGATE, STEP_CONCLUDE };
 
 /* ---- commands ---- */
 
@@ -160,6 +163,55 @@ static void tcc_decide(struct client *c)
     transaction_decide(c, c->commit ? COMMAND_TXN_COMMIT : COMMAND_TXN_ROLLBACK);
 }
 
+static bool may_delegate(const struct world *w)
+{
+    const uint32_t leader = cluster_leader(w->cluster);
+    return w->knobs.seed >= DELEGATION_SEEDS && leader != 0 && w->nodes[leader].sm != NULL &&
+           sm_level(w->nodes[leader].sm) >= LEVEL_DELEGATION;
+}
+
+static void delegate_decision(struct client *c)
+{
+    struct codec_writer *w = &c->command;
+    c->step = STEP_DELEGATE;
+    client_head(c, COMMAND_TXN_DELEGATE, TXN_DELEGATE_TIMEOUT_MS + 1);
+    codec_cstr(w, c->xid);
+    codec_cstr(w, SM_WHOLE);
+    transaction_url(c, 0, "caller");
+    codec_cstr(w, "0123456789abcdef0123456789abcdef");
+    codec_nil(w);
+    codec_uint(w, client_random(c, 3000));
+    client_send(c);
+}
+
+/* The caller may die after its local transaction, or may not learn its result. */
+static void commit_locally(struct client *c)
+{
+    struct world *w = c->world;
+    c->asked->commit = participants_local(w, client_text(c->xid), c->id % w->knobs.participants);
+    if (client_random(c, 3) == 0) {
+        client_done(c);
+        return;
+    }
+    c->step = STEP_CONCLUDE;
+    client_head(c, COMMAND_TXN_CONCLUDE, TXN_CONCLUDE_COMMITTED + 1);
+    codec_cstr(&c->command, c->xid);
+    codec_cstr(&c->command, SM_WHOLE);
+    codec_bool(&c->command, c->asked->commit && client_random(c, 4) != 0);
+    client_send(c);
+}
+
+static void take_delegation(struct client *c, const struct result *r)
+{
+    if (transaction_decided(c, r))
+        client_later(c, 200000, delegate_decision);
+    else if (r->code == ASSENT_OK && client_random(c, 8) != 0) /* a pause may outlast the timeout */
+        client_later(c, client_random(c, 8) == 0 ? c->asked->timeout_ms * 1000 : client_delay_us(c),
+                     commit_locally);
+    else
+        client_done(c);
+}
+
 static void tcc_try(struct client *c)
 {
     char branch[16];
@@ -172,6 +224,8 @@ static void tcc_try(struct client *c)
         client_later(c, client_delay_us(c), tcc_try);
     else if (client_random(c, 12) == 0) /* it dies here: the time limit decides */
         client_done(c);
+    else if (c->commit && may_delegate(c->world) && client_random(c, 2) == 0)
+        delegate_decision(c);
     else
         tcc_decide(c);
 }
@@ -200,6 +254,11 @@ static void tcc_answered(struct client *c, const struct result *r)
 {
     if (c->step == STEP_AGAIN || c->step == STEP_CONTRARY) {
         tcc_judge_once_more(c, r);
+    } else if (c->step == STEP_DELEGATE) {
+        take_delegation(c, r);
+    } else if (c->step == STEP_CONCLUDE) {
+        transaction_begun(c, r); /* it cannot be refused either */
+        client_done(c);
     } else if (c->step == STEP_DECIDE && r->code == ASSENT_OK && c->commit && client_random(c, 4) == 0) {
         transaction_told(c, r);
         client_later(c, 1 + client_random(c, 500000), tcc_once_more);

@@ -376,14 +376,17 @@ static const struct operation {
     {"compensate", NULL, op_compensate}, {"callback", NULL, op_callback},
 };
 
+static bool has_path(const struct sim_call *call, const char *path)
+{
+    const size_t n = strlen(path);
+    return call->url.size > n && memcmp(call->url.base + call->url.size - n, path, n) == 0;
+}
+
 static int perform(struct world *w, struct row *r, const struct sim_call *call)
 {
     for (size_t i = 0; i < sizeof operations / sizeof operations[0]; i++) {
         const char *path = operations[i].path;
-        size_t n = path != NULL ? strlen(path) : 0;
-        if (word(call->op, operations[i].op) &&
-            (path == NULL ||
-             (call->url.size > n && memcmp(call->url.base + call->url.size - n, path, n) == 0)))
+        if (word(call->op, operations[i].op) && (path == NULL || has_path(call, path)))
             return operations[i].perform(w, r);
     }
     cluster_fail(w->cluster, "branch %s: an operation nobody knows", r->name);
@@ -409,10 +412,12 @@ static void crash(struct world *w, struct row *r, const struct sim_call *call, u
 }
 
 /* Answers that say nothing: the call is made again. */
-static int trouble(struct world *w, struct assent_bytes op)
+static int trouble(struct world *w, const struct sim_call *call)
 {
     static const int statuses[] = {500, 503, 404, 400, 409};
-    bool may_refuse = word(op, "action") || word(op, "try") || word(op, "query");
+    const struct assent_bytes op = call->op;
+    bool may_refuse =
+        word(op, "action") || word(op, "try") || (word(op, "query") && !has_path(call, "caller"));
     return statuses[world_random(w, STREAM_PARTICIPANT, may_refuse ? 4 : 5)];
 }
 
@@ -436,7 +441,7 @@ static int answer(struct world *w, struct row *r, const struct sim_call *call, c
     const struct knobs *k = &w->knobs;
     if (w->chaos && world_chance(w, STREAM_PARTICIPANT, k->error)) {
         *body = "trouble";
-        return trouble(w, call->op);
+        return trouble(w, call);
     }
     if (w->chaos && world_chance(w, STREAM_PARTICIPANT, k->ongoing)) {
         because(r, CAUSE_LIMIT); /* of an asynchronous step it means: accepted */
@@ -448,6 +453,8 @@ static int answer(struct world *w, struct row *r, const struct sim_call *call, c
         *body = "FAILURE";
         because(r, CAUSE_REFUSED);
     }
+    if (has_path(call, "caller"))
+        *body = status == 200 ? "{\"step\":\"done\"}" : "{\"step\":\"absent\"}";
     return status;
 }
 

@@ -125,6 +125,21 @@ static const struct field txn_step_fields[] = {
     [TXN_STEP_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
     END,
 };
+static const struct field txn_delegate_fields[] = {
+    [TXN_DELEGATE_XID] = XID("xid", REQ),
+    [TXN_DELEGATE_BRANCH] = NAME("branch", REQ),
+    [TXN_DELEGATE_QUERY_URL] = TEXT("queryUrl", REQ, ASSENT_URL_BYTES_MAX),
+    [TXN_DELEGATE_SIGNING_KEY] = TEXT("signingKey", REQ | FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX),
+    [TXN_DELEGATE_PAYLOAD] = BODY("payload", 0),
+    [TXN_DELEGATE_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
+    END,
+};
+static const struct field txn_conclude_fields[] = {
+    [TXN_CONCLUDE_XID] = XID("xid", REQ),
+    [TXN_CONCLUDE_BRANCH] = NAME("branch", REQ),
+    [TXN_CONCLUDE_COMMITTED] = BOOL("committed", REQ),
+    END,
+};
 #define TRACESTATE  TEXT("tracestate", FIELD_VOLATILE | SINCE(4), TRACESTATE_BYTES_MAX)
 #define APPLICATION NAME("application", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_APPLICATIONS))
 /* A transaction without an xid gets one made of the cluster tag and its position in the log. */

@@ -13,6 +13,9 @@
     X(COMMAND_TXN_STEP, 121, txn_step, FOR(CLIENT), 16, EFFECT_BEGINS) \
     X(COMMAND_TXN_COMMIT, 50, txn_commit, FOR(CLIENT), 1, EFFECT_DECIDES) \
     X(COMMAND_TXN_ROLLBACK, 51, txn_rollback, FOR(CLIENT), 1, EFFECT_DECIDES) \
+    /* the caller's local transaction decides from now on, and that has ended */ \
+    X(COMMAND_TXN_DELEGATE, 123, txn_delegate, FOR(CLIENT), 27, EFFECT_DECIDES) \
+    X(COMMAND_TXN_CONCLUDE, 124, txn_conclude, FOR(CLIENT), 27, EFFECT_DECIDES) \
     X(COMMAND_BRANCH_REPORT, 52, branch_report, INTERNAL, 1, EFFECT_FREES) \
     /* a whole saga in one command: begin, plan and go */ \
     X(COMMAND_SAGA_SUBMIT, 53, saga_submit, FOR(CLIENT), 1, EFFECT_BEGINS) \
@@ -119,6 +122,15 @@ enum {
     TXN_STEP_SIGNING_KEY,
     TXN_STEP_TIMEOUT_MS
 };
+enum {
+    TXN_DELEGATE_XID,
+    TXN_DELEGATE_BRANCH,
+    TXN_DELEGATE_QUERY_URL,
+    TXN_DELEGATE_SIGNING_KEY,
+    TXN_DELEGATE_PAYLOAD,
+    TXN_DELEGATE_TIMEOUT_MS
+};
+enum { TXN_CONCLUDE_XID, TXN_CONCLUDE_BRANCH, TXN_CONCLUDE_COMMITTED };
 #define STEP_KEY_BYTES_MIN 32
 #define STEP_KEY_BYTES_MAX 512 /* as stored, which may be encrypted */
 enum { STATEMENT_SQL, STATEMENT_ANY /* it may change no row */ };

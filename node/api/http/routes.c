@@ -426,6 +426,10 @@ const struct route routes[] = {
      "Report that the application has committed its prepared branches itself, or has ended one at an "
      "application resource."},
     {"POST", "/transaction/rollback", ROUTE_COMMAND, COMMAND_TXN_ROLLBACK, &standing, "Decide to roll back."},
+    {"POST", "/transaction/delegate", ROUTE_COMMAND, COMMAND_TXN_DELEGATE, &standing,
+     "Leave the decision to the caller's local transaction."},
+    {"POST", "/transaction/conclude", ROUTE_COMMAND, COMMAND_TXN_CONCLUDE, &standing,
+     "Report the end of the local transaction that decides."},
     {"POST", "/transaction/resolve", ROUTE_COMMAND, COMMAND_TXN_RESOLVE, &resolved,
      "Get the recovery decision for a prepared branch; an unknown xid cannot commit afterwards."},
     {"POST", "/transactions/waits", ROUTE_LEADER, SPECIAL_WAITS, &waits,

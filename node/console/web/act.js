@@ -24,7 +24,7 @@ export const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
  * @type {Record<string, (tx: any) => boolean>}
  */
 const from = {
-    retry: (tx) => !ENDED.has(tx.status) && tx.status !== "PREPARING",
+    retry: (tx) => !ENDED.has(tx.status) && (tx.status !== "PREPARING" || Boolean(tx.queryUrl)),
     resume: (tx) => tx.status === "SUSPENDED",
     pause: (tx) => !ENDED.has(tx.status) && tx.status !== "SUSPENDED" && tx.status !== "PREPARING",
     back: (tx) => tx.mode !== "WORKFLOW" && tx.status !== "STOPPED" && UNDECIDED.has(tx.stands),

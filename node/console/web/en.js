@@ -159,6 +159,7 @@ export const en = {
     "why.ACTIVE.until": "The application has not decided yet. The transaction rolls back at its timeout.",
     "why.RUNNING": "Calls are in progress.",
     "why.PREPARING": "Voted to commit; waiting for the parent transaction.",
+    "why.PREPARING.caller": "Waiting for the caller's local transaction, which decides.",
     "why.COMMITTING": "Decided to commit. Each participant is called until it confirms.",
     "why.ROLLING_BACK": "Rolling back",
     "why.ROLLED_BACK": "Rolled back",

@@ -81,14 +81,15 @@ function stands(tx, explained) {
             ),
             headline(failing[0].lastError),
         );
-    if (tx.status === "ACTIVE" && tx.failures > 0 && tx.lastError)
-        /* a workflow's callback or a message's status query */
+    if ((tx.status === "ACTIVE" || tx.status === "PREPARING") && tx.failures > 0 && tx.lastError)
+        /* a workflow's callback, or the status query of a message or a caller */
         return h("div", { class: "note bad" }, h("b", null, t("why.callback")), headline(tx.lastError));
     if (explained && !tx.reason) return false;
     if (tx.steps && (tx.status === "ACTIVE" || tx.status === "COMMITTED"))
         return h("p", { class: "lead" }, t(`why.workflow.${tx.status}`));
     if (tx.status === "ACTIVE")
         return h("p", { class: "lead" }, t(tx.deadlineUs > 0 ? "why.ACTIVE.until" : "why.ACTIVE"));
+    if (tx.status === "PREPARING" && tx.queryUrl) return h("p", { class: "lead" }, t("why.PREPARING.caller"));
     if (tx.status !== "COMMITTED" && tx.reason)
         return h("div", { class: "note" }, h("b", null, t(`why.${tx.status}`)), reason(tx.reason));
     return h("p", { class: "lead" }, t(`why.${tx.status}`));

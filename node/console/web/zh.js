@@ -157,6 +157,7 @@ export const zh = {
     "why.ACTIVE.until": "应用尚未作出决定；超时后将全部回滚。",
     "why.RUNNING": "正在调用参与者。",
     "why.PREPARING": "已投票提交，等待外层事务的决定。",
+    "why.PREPARING.caller": "等待调用方的本地事务作出决定。",
     "why.COMMITTING": "已决定提交：会反复调用每个参与者，直到其确认。",
     "why.ROLLING_BACK": "正在回滚",
     "why.ROLLED_BACK": "已回滚",

@@ -80,7 +80,8 @@ void call_form_header(struct call_form *f, struct assent_bytes name, struct asse
 
 static void put_own(struct call_form *f, const struct sm_work *work)
 {
-    struct call_identity identity = {.branch = work->branch,
+    const bool is_delegated = work->op == SM_OP_QUERY && work->signing_key.size > 0;
+    struct call_identity identity = {.branch = is_delegated ? work->callback_name : work->branch,
                                      .incarnation = work->incarnation,
                                      .op = sm_op_name(work->op),
                                      .token = work->token,

@@ -18,6 +18,7 @@
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/message/broker.h"
 #include "statemachine/transactions/message/content.h"
@@ -127,7 +128,9 @@ int order_check(struct apply *a, const struct order *o)
 static int act_check(struct apply *a, const struct txn *t, enum act act)
 {
     enum txn_status stands = txn_stands(t);
-    const uint32_t from = acts[act].from | (act == ACT_SKIP && t->outbox ? BIT(TXN_ACTIVE) : 0);
+    const bool ends_query = delegate_is_open(t) && (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
+    const uint32_t from = acts[act].from | (act == ACT_SKIP && t->outbox ? BIT(TXN_ACTIVE) : 0) |
+                          (ends_query ? BIT(TXN_PREPARING) : 0);
     if ((from & BIT(t->status)) == 0 ||
         (t->outcome == TXN_OUTCOME_IN_DOUBT && act != ACT_SETTLE && act != ACT_FORCE))
         return txn_decided(a, t);

@@ -6,6 +6,7 @@
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
@@ -172,7 +173,7 @@ static void find_all(struct search *s)
     }
     find_locks(s);
     find_children(s);
-    if (t->status == TXN_ACTIVE)
+    if (t->status == TXN_ACTIVE || delegate_is_open(t))
         find_undecided(s);
     else if (t->status == TXN_PREPARING && nest_inside(s->store, t))
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_PARENT, .blocker = t->parent});

@@ -80,6 +80,9 @@ static const struct {
     {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'b','resource':'r','isolation':'SERIALIZABLE'}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'7','payload':{'a':1},'over':true}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'b','result':[1]}"},
+    {COMMAND_TXN_DELEGATE,
+     "{'xid':'x','branch':'b','queryUrl':'q','signingKey':'k','payload':[1],'timeoutMs':7}"},
+    {COMMAND_TXN_CONCLUDE, "{'xid':'x','branch':'b','committed':true}"},
     {COMMAND_TXN_STEP,
      "{'xid':'x','branch':'b','incarnation':'i','step':'s','confirmUrl':'c','cancelUrl':'x',"
      "'payload':[1],'keepResult':true,'signingKey':'k','timeoutMs':7}"},
