@@ -186,8 +186,9 @@ bench-move: build ## move a namespace with a million sagas under load (minutes)
 move-faults: programs ## move a namespace there and back, and kill the command and both leaders at every step (minutes)
 	@jepsen/move.py $(RELEASE)
 
-step-chain: programs ## kill Spring, Django and FastAPI services with steps, and the leader, at each point of a transaction
+step-chain: programs ## kill Spring, Django and FastAPI services with steps, their callers and the leader at each point of a transaction
 	@tests/java/java.py $(RELEASE) build/java chain steps
+	@tests/java/java.py $(RELEASE) build/java callers
 
 bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)

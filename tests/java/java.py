@@ -4,6 +4,7 @@
     java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, and the next two pages
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE chain steps               kills services with steps, and the leader; see chain/steps.py
+    java.py BUILD CACHE callers [CALLER...]       kills shops whose own commit decides; see chain/callers.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
@@ -28,6 +29,7 @@ SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
 from bench.bench import install_old_library, run_comparisons  # noqa: E402
+from chain.callers import run_callers  # noqa: E402
 from chain.chain import run_chain  # noqa: E402
 from chain.steps import run_step_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
@@ -159,6 +161,13 @@ def start_chain(build, cache, folder, arguments):
         run(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
 
 
+def start_callers(build, cache, folder, callers):
+    path = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT).partition("=")[0], HERE / "chain")
+    subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
+    isolate_network()
+    run_callers(build, folder, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe, callers)
+
+
 def run_matrix(build, cache, _, combinations):
     """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
     assert combinations, "name at least one version of Spring Boot"
@@ -259,7 +268,7 @@ def run_tutorial(build, cache, folder, _):
 
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "steps": run_steps, "benchmark": run_benchmark, "bench": run_bench}
+             "steps": run_steps, "callers": start_callers, "benchmark": run_benchmark, "bench": run_bench}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

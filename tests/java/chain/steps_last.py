@@ -31,4 +31,5 @@ def add(session: Session, account: int) -> None:
 @application.post("/last/credit")
 def credit(id: int) -> None:
     add(id + 2)
-    first.post("/credit", params={"id": id})
+    if "TEST_IS_LEAF" not in os.environ:
+        first.post("/credit", params={"id": id})
