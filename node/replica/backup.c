@@ -341,8 +341,9 @@ static int restore(const struct restore_options *o, struct config *c, char *err,
            (unsigned long long)r.snapshot.index, (unsigned long long)r.snapshot.term,
            (unsigned long long)r.snapshot.digest);
     restore_print_report(&summary, c, o->holds);
-    printf("\nRestore the other members from the same file, then start all of them.\n"
-           "Finish with 'assentctl restore verify %016llx'.\n",
+    printf("\n%s\nFinish with 'assentctl restore verify %016llx'.\n",
+           c->servers_n > 1 ? "Restore the other members from the same file, then start all of them."
+                            : "Start the node.",
            (unsigned long long)r.snapshot.digest);
     return ASSENT_OK;
 }

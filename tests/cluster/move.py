@@ -265,12 +265,15 @@ def restored_clusters_are_held_and_repaired(a: Cluster, b: Cluster) -> None:
     assert is_closed(b)
     b.ctl("--namespace", "shop", "namespace", "confirm", check=True)
     assert submit(b, address, "order-1")["created"] is False
-    assert b.call("POST", "/sequence/invoices", {}, "shop")["first"] > lost
+    assert (last := b.call("POST", "/sequence/invoices", {}, "shop")["first"]) > lost
 
     restore_held(a)
     a.call("POST", "/business/letter/resume", WHY, "shop")
     expect(a.ctl("restore", "verify", str(a.folder / "backup")), 0, "closed namespace 'shop'", "namespace confirm all=true")
-    expect(move(a, b, "--force"), 0)
+    a.ctl("clock", "advance", "--margin", str(10 * last), check=True)
+    done = move(a, b, "--force")
+    assert done.returncode == 0 and "sequences stay" not in done.stdout, done
+    assert b.call("POST", "/sequence/invoices", {}, "shop")["first"] == last + 1
     a.ctl("namespace", "confirm", "all=true", check=True)
     assert "closed" not in a.ctl("status", check=True).stdout
     assert a.send("POST", "/api/v1/transaction/begin", {}, "shop")[0] == 410

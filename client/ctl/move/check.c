@@ -346,23 +346,25 @@ static void note_other_sequences(struct mover *m, const json_t *moving, json_t *
 void move_check_sequences(struct mover *m, json_t *problems, json_t *notes)
 {
     const json_t *attached = json_object_get(m->source.state, "sequences");
+    const json_t *arrived = json_object_get(m->target.state, "sequences");
     json_t *moving = json_copy(m->sequences), *value;
+    bool brings_numbers = false;
     const char *name;
     (void)json_object_update(moving, (json_t *)attached);
     json_object_foreach(moving, name, value)
     {
         if (json_object_get(attached, name) == NULL && !has_sequence(m, &m->source, name))
             ADD(problems, "the source has no sequence %s", name);
-        else if (!m->repairs &&
-                 json_object_get(json_object_get(m->target.state, "sequences"), name) == NULL &&
-                 has_sequence(m, &m->target, name))
+        else if (!m->repairs && json_object_get(arrived, name) == NULL && has_sequence(m, &m->target, name))
             ADD(problems, "the target has a sequence %s of its own", name);
+        brings_numbers |=
+            json_object_get(m->sequences, name) != NULL && json_object_get(arrived, name) == NULL;
     }
     json_t *view = mover_send(m, &m->source, "GET", "/cluster", NULL);
-    if (json_is_true(json_object_get(view, "staleCounters")) &&
-        (!m->force || json_object_size(m->sequences) > 0))
+    if (json_is_true(json_object_get(view, "staleCounters")) && (!m->force || brings_numbers))
         ADD(problems, "the source was restored, and its counters could repeat numbers ('clock advance')");
     json_decref(view);
+    (void)json_object_update(moving, (json_t *)arrived);
     note_other_sequences(m, moving, notes);
     json_decref(moving);
 }

@@ -347,6 +347,17 @@ static void retire_by_force(struct mover *m, struct side *side, const struct sid
     take_step(m, side, "retire", fields);
 }
 
+/* Those that the target has need no margin of a restored source, unless that has issued numbers again. */
+static void bring_sequences(struct mover *m)
+{
+    json_t *sequences = json_copy(json_object_get(m->source.state, "sequences")), *last;
+    const char *name;
+    json_object_foreach(m->discard ? NULL : json_object_get(m->target.state, "sequences"), name, last)(void)
+        json_object_del(sequences, name);
+    take_step(m, &m->target, "open",
+              json_pack("{sIso*}", "id", get_number(&m->source, "id"), "sequences", sequences));
+}
+
 /* The namespace has moved on since, or the source was restored from a backup that predates the move.  Only
  * sequences can still come from there. */
 static void redirect_source(struct mover *m)
@@ -366,7 +377,7 @@ static void redirect_source(struct mover *m)
         return;
     }
     retire_by_force(m, &m->source, &m->target, "arrivalId", describe_destination(m));
-    open_target(m);
+    bring_sequences(m);
     remove_leftovers(m, &m->source);
     if (m->code == EXIT_DONE)
         report_result(m, 0);
