@@ -4,6 +4,7 @@ import contextlib
 import functools
 import importlib
 import inspect
+import os
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar, cast
@@ -14,7 +15,6 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.handlers.base import BaseHandler
 from django.db import connections, transaction
 from django.http import HttpRequest, HttpResponse
-from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
 from django.views.generic.edit import BaseDeleteView, FormMixin
 
@@ -31,9 +31,11 @@ from ._databases.hook_threads import watch_shutdown
 from ._databases.tables import Policy, check_policy
 from ._integrations.django.hooks import replace_method
 from ._integrations.django.steps import DjangoAlias
+from ._integrations.django.steps import get_steps as _get_steps
 from ._services.joined import JoinedRequest, Stack, record_exception
 from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
-from ._steps.steps import PATH, Steps
+from ._steps.declaration import CALLER
+from ._steps.steps import PATH
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
@@ -150,16 +152,6 @@ def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     return exempt
 
 
-@functools.cache
-def _get_steps() -> Steps:
-    return Steps(
-        None,
-        url=getattr(settings, "ASSENT_SERVICE_URL", None),
-        key=getattr(settings, "ASSENT_PROPAGATION_KEY", None),
-        context=[import_string(path) for path in getattr(settings, "ASSENT_STEP_CONTEXT", ())],
-    )
-
-
 def _list_step_modules() -> Sequence[str]:
     modules = getattr(settings, "ASSENT_STEPS", [])
     if not isinstance(modules, list | tuple) or not all(isinstance(module, str) for module in modules):
@@ -233,7 +225,8 @@ class JoinMiddleware:
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
     refuse a request without a transaction.  ASSENT_STRICT refuses a request that has lost a part of its work,
     and with "all" or "pedantic" adds the diagnostics.
-    ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
+    ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.  There it also
+    tells the cluster the outcome of a transaction with `decided_by`.
     ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for work that may miss a write.
     """
 
@@ -245,7 +238,8 @@ class JoinMiddleware:
         self._steps = _get_steps() if _list_step_modules() else None
         if self._steps is not None:
             self._steps._start_serving(None, self._is_strict)
-        aliases = getattr(settings, "ASSENT_DATABASES", None if self._steps is None else {})
+        self._has_url = bool(getattr(settings, "ASSENT_SERVICE_URL", None) or os.environ.get("ASSENT_SERVICE_URL"))
+        aliases = getattr(settings, "ASSENT_DATABASES", {} if self._has_url else None)
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
@@ -260,8 +254,8 @@ class JoinMiddleware:
             raise ImproperlyConfigured("ASSENT_CLIENT must be an assent.Client: Django's transactions are synchronous")
 
     def __call__(self, request: HttpRequest) -> Any:
-        if self._steps is not None and (found := PATH.search(request.path_info)):
-            status, body = run(self._steps._respond(found[1], read_request(request)))
+        if self._has_url and (found := PATH.search(request.path_info)) and (self._steps or found[1] == CALLER):
+            status, body = run(_get_steps()._respond(found[1], read_request(request)))
             return HttpResponse(body, status=status, content_type="application/json" if status == 200 else "text/plain")
         scope = get_handler_scope() or Scope(current.get())
         scope.occupies_worker = not hasattr(request, "scope")  # with ASGI, each request has a thread of its own

@@ -1,7 +1,7 @@
 """Finds the integration of a framework.  None is imported unless the application has imported its framework.
 
-Importing an integration installs its hooks.  It provides `open_local()`, `prepare_outbox()`, `open_sender()` and
-`list_enclosing()`.
+Importing an integration installs its hooks.  It provides `open_local()`, `open_caller()`, `prepare_outbox()`,
+`open_sender()` and `list_enclosing()`.
 """
 
 import contextlib

@@ -67,6 +67,7 @@ class Scope:
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
     loaded: "EarlyLoads | None" = None  # collects the rows that Django loads before a block
     exception = ""  # that has left the handler of a joined request
+    decider: object = None  # the framework's connection whose commit decides the block
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
 
     def __init__(self, outer: "Scope | None" = None) -> None:
@@ -289,10 +290,11 @@ def enter_handler_scope() -> Iterator[None]:
         yield
 
 
-def find_watching_scope() -> Scope | None:
-    """For a connection that is not part of a block."""
-    scope = current.get()
-    return scope if scope is not None and scope.is_watching() and (scope.is_joined or not is_incidental()) else None
+def find_watching_scope(connection: object) -> Scope | None:
+    """For a connection that has not joined a block."""
+    if (scope := current.get()) is None or scope.decider is connection:
+        return None
+    return scope if scope.is_watching() and (scope.is_joined or not is_incidental()) else None
 
 
 def is_incidental(incidental: set[str] = INCIDENTAL_MODULES) -> bool:

@@ -35,7 +35,12 @@ class Sqlite(Database):
     async def has_transaction(self) -> bool:
         if self._get_mode() is not False or not self.connection.in_transaction:
             return bool(self.connection.in_transaction)
-        # In this mode a BEGIN is always pending.  SQLite refuses a checkpoint once it has read or written.
+        return await self.holds_lock()  # in this mode a BEGIN is always pending
+
+    async def holds_lock(self) -> bool:
+        """SQLite refuses a checkpoint once a transaction has read or written."""
+        if self.is_closed() or not self.connection.in_transaction:
+            return False
         try:
             await self.execute("pragma wal_checkpoint(passive)")
         except self.connection.OperationalError as error:

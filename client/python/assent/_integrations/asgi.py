@@ -233,7 +233,7 @@ class JoinMiddleware:
             body += message.get("body", b"")
             has_more = message.get("more_body", False)
         request = read_request(scope, bytes(body))
-        if steps._is_async(name):
+        if steps._is_async(name, request.body):
             status, content = await steps._respond(name, request)
         else:  # all threads of the shared limiter may be waiting for this callback
             self._limiter = self._limiter or anyio.CapacityLimiter(CALLBACK_THREADS)

@@ -1,6 +1,8 @@
 """The requests that begin a transaction or report on it, and what the loss of their responses means."""
 
 import contextlib
+import secrets
+import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -15,6 +17,11 @@ from .transport import Transport, quote
 REPORT_SECONDS = 3.0
 COMMITTED = ("COMMITTING", "COMMITTED")
 REASON_CHARACTERS_MAX = 500
+
+
+def draw_xid() -> str:
+    """Increasing xids keep the indexes of guard rows compact."""
+    return f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
 
 
 async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:

@@ -4,14 +4,21 @@ import contextlib
 import copy
 import secrets
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 from .._base.blocking import call_application, is_blocking, resolve, run
 from .._base.call import Call
 from .._databases.savepoints import check_losses
 from .._errors import Error
+from .._transactions.decided import DecidedTransaction, simulation
 from .._transactions.transaction import BaseTransaction, Role
 from .steps import Execution
+
+REFUSAL = "a refused decision"
+SHARED = (
+    "in a TestCase, the caller's rollback would also undo this step, so that its compensation is not tested: use "
+    "TransactionTestCase"
+)
 
 
 class SimulatedFailure(Exception):
@@ -26,6 +33,7 @@ class Trial(BaseTransaction):
         transport: Any = None
         super().__init__(transport, begun, None, "", Role(is_strict=True, is_joined=False, outer=None))
         self._faulty, self._fault = faulty, fault
+        self.has_refused = False
 
     async def _ensure_begun(self) -> None:
         raise Error("UNSUPPORTED", "check_steps() cannot include another service: replace the request in the test")
@@ -48,14 +56,60 @@ class Trial(BaseTransaction):
         return self._fault == fault and self._steps.index(execution) == self._faulty
 
     async def run(self, action: Callable[[], object]) -> None:
-        with self._scope:
-            await call(action)
+        previous = simulation.set((self, TrialCaller))  # a middleware replaces the scope
+        try:
+            with self._scope:
+                await call(action)
+        except Exception:
+            if not self.has_refused:  # the action may translate that error
+                raise
+        finally:
+            simulation.reset(previous)
         self._check_failures()
         check_losses(self._scope)
 
     async def finish(self, op: str) -> None:
         for execution in self._steps if op == "confirm" else reversed(self._steps):
             await finish(execution, op)
+
+
+class TrialCaller(DecidedTransaction):
+    """A block with `decided_by` in the action.  Its local transaction is real, and its steps are those of the trial."""
+
+    _has_steps = False
+
+    @property
+    def _trial(self) -> Trial:
+        found = simulation.get()
+        assert found is not None
+        return cast(Trial, found[0])
+
+    def _check_settings(self) -> None:
+        """It needs neither a URL nor a key."""
+
+    async def _ensure_begun(self) -> None:
+        await self._trial._ensure_begun()
+
+    async def _start_step(self, execution: Execution) -> None:
+        self._has_steps = True
+        await self._trial._start_step(execution)
+
+    async def _check_step_database(self, name: str | None) -> None:
+        if self._caller.is_in_test and self._caller.has_database(name):
+            raise AssertionError(SHARED)
+        await super()._check_step_database(name)
+
+    async def _register_step(self, execution: Execution) -> Call:
+        return await self._trial._register_step(execution)
+
+    async def _finish_step(self, execution: Execution) -> None:
+        await self._trial._finish_step(execution)
+
+    async def _vote(self) -> None:
+        await super()._vote()
+        if self._has_steps and self._trial._fault == REFUSAL:
+            self._trial.has_refused = True
+            raise Error("TXN_DECIDED", "check_steps() rolls this transaction back")
 
 
 async def call(function: Callable[[], Any]) -> Any:
@@ -81,7 +135,7 @@ async def check_steps_async(action: Callable[[], object], observe: Callable[[], 
         if (found := await call(observe)) != expected:
             raise AssertionError(f"after {event}, the state is {found!r} instead of {expected!r}")
 
-    before, trial = copy.deepcopy(await call(observe)), Trial()
+    before, trial = copy.deepcopy(await call(observe)), Trial(fault=REFUSAL)
     await trial.run(action)
     if not trial._steps:
         raise AssertionError("the action has called no step")

@@ -26,7 +26,7 @@ from .._base.integrations import install_integrations
 from .._base.keys import Key, read_keys
 from .._base.scope import Block, StepScope, current, enter_scope, get_transaction, log
 from .._base.single_use import make_context
-from .._databases.database import GUARD_TABLE, check_table_name
+from .._databases.database import GUARD_TABLE, Database, check_table_name
 from .._databases.enclosing import check_inner_block
 from .._databases.local import Local, is_connector, open_local
 from .._databases.overwrites import Overwrites, RepeatableOverwrites, StaleRows
@@ -38,13 +38,15 @@ from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
 from .._transactions.transaction import BaseTransaction
 from . import values as _values
 from .databases import StepDatabase, restore_rounding, store_rounding
-from .declaration import MARK, RESULT, Declaration, Function, check_name
+from .declaration import CALLER, MARK, RESULT, Declaration, Function, check_name
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
+ABSENT = b'{"step":"absent"}'
+IS_ASYNC = "isAsync"  # in a caller's payload
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
 RECORDS_ONLY = "recordsOnly"  # in the payload: the result has only the records of the diagnostics, and may be absent
 STALE_ATTEMPTS = 3
@@ -110,7 +112,7 @@ class Execution:
         self.payload: dict[str, Any] = {
             "arguments": declaration.store_arguments(arguments),
             "confirms": "confirm" in declaration.callbacks,
-            "context": steps._store_context(declaration),
+            "context": steps._store_context(declaration.store_value),
             **declaration.database.store_locale(),
             **store_rounding(),
             **_values.store_names(list(arguments.values())),
@@ -246,8 +248,7 @@ class Steps:
         timeout_ms: int | None,
         database: object,
     ) -> Callable[..., Any]:
-        database = self._database if database is None else database
-        database = database if isinstance(database, StepDatabase) else StepDatabase(database)
+        database = self._get_database(database)
         function = Function(original, takes_handle := database.passes_handle)
         database.check(function.name, function.is_async)
         install_integrations()  # a step may name a database of its own
@@ -291,6 +292,10 @@ class Steps:
         vars(step).update({MARK: declaration, "__signature__": function.signature})
         return step
 
+    def _get_database(self, source: object = None) -> StepDatabase:
+        source = self._database if source is None else source
+        return source if isinstance(source, StepDatabase) else StepDatabase(source)
+
     def _read_settings(self) -> tuple[str, list[bytes]]:
         """Not in the constructor, so that tests can import the steps without the settings."""
         if self._settings is None:
@@ -315,11 +320,11 @@ class Steps:
         self._is_serving, self._strict = True, strict
         return self._key if key is None else key
 
-    def _store_context(self, declaration: Declaration) -> dict[str, Any]:
+    def _store_context(self, store: Callable[[str, object, list[Any]], Any]) -> dict[str, Any]:
         stored = {}
         for name, variable in self._context.items():
             with contextlib.suppress(LookupError):
-                stored[name] = declaration.store_value(f"the context variable {name}", variable.get(), [Any])
+                stored[name] = store(f"the context variable {name}", variable.get(), [Any])
         return stored
 
     @contextlib.contextmanager
@@ -361,11 +366,15 @@ class Steps:
                 has_table = not is_missing_table(error)
                 if not may_create or (has_table and not isinstance(error, MissingIdentity)):
                     raise
-            if not has_table:
-                async with run_alone(handle) as database:  # it only reads if another call has created the table
-                    await database.create_guard_table(self._table)
-            async with run_alone(handle) as database:
-                await create_identity(database, self._table)
+            await self._create_identity(handle, has_table)
+
+    async def _create_identity(self, handle: object, has_table: bool) -> str | None:
+        if not has_table:
+            async with run_alone(handle) as database:  # it only reads if another call has created the table
+                await database.create_guard_table(self._table)
+        async with run_alone(handle) as database:
+            await create_identity(database, self._table)
+            return await read_identity(database, self._table)
 
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
         """A repetition would find the callback done, and would not run its hooks."""
@@ -414,6 +423,7 @@ class Steps:
             await tx._start_step(execution)
             async with database.open_handle({}) as handle, contextlib.AsyncExitStack() as watches:
                 execution.payload["database"] = database.read_name(handle)
+                await tx._check_step_database(execution.payload["database"])
                 with enter_scope(step_scope):
                     async with self._guard(
                         declaration, handle, UNREGISTERED, tx._deadline, register, keep_result
@@ -502,7 +512,7 @@ class Steps:
                 self._guard(declaration, handle, call, deadline, None, check_work, overwrites) as work,
             ):
                 if work.verdict == "EMPTY" or (work.verdict == "RUN" and await has_other_schemas(work, payload)):
-                    await self._check_database(payload, database.read_name(handle), work.local)
+                    await self._check_database(payload, database.read_name(handle), work.local.database)
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON" and RECORDS_ONLY not in payload:
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
                 if work.verdict == "RUN" and call.op == "confirm":
@@ -515,12 +525,25 @@ class Steps:
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 
-    async def _check_database(self, payload: Mapping[str, Any], name: str | None, local: Local) -> None:
+    async def _query_caller(self, call: Call, payload: Mapping[str, Any]) -> bool:
+        """Return whether the caller's row has committed.  If not, it is barred."""
+        source, query = self._get_database(), dataclasses.replace(make_plain(call), op="query")
+        with self._restore_context(payload["context"]):
+            async with source.open_handle(payload) as handle:
+                if not payload.get("identity"):  # the caller's rollback may have removed the table
+                    await self._create_identity(handle, has_table=False)
+                async with run_alone(handle) as database:
+                    await database.limit_lock_wait()
+                    if not (is_committed := await Rows(database, self._table, query).enter() == "COMMITTED"):
+                        await self._check_database(payload, source.read_name(handle), database)
+                return is_committed
+
+    async def _check_database(self, payload: Mapping[str, Any], name: str | None, database: Database) -> None:
         """Without its guard row, a step has either not committed, or has done so elsewhere.  Schemas may share one."""
         theirs, identity = payload.get("database"), payload.get("identity")
         if theirs and theirs != name:  # a copy of a database has the same identity
             problem = f"the database {theirs}, but this callback uses {name}"
-        elif identity and identity != await read_identity(local.database, self._table):
+        elif identity and identity != await read_identity(database, self._table):
             problem = f"another database than this callback, with the identity {identity}"
         else:
             return
@@ -536,10 +559,13 @@ class Steps:
     def _is_for_mounted(self, prefix: str, name: str) -> bool:
         """Whether the path of a callback, which begins with `prefix`, fits another application of this process."""
         own = self._count_common_segments(prefix)
-        others = [one for one in list(all_steps) if name in one._declarations] if prefix else ()
+        others = [one for one in list(all_steps) if name == CALLER or name in one._declarations] if prefix else ()
         return any(one._count_common_segments(prefix) > own for one in others)
 
-    def _is_async(self, name: str) -> bool:
+    def _is_async(self, name: str, body: bytes) -> bool:
+        with contextlib.suppress(ValueError, LookupError, TypeError, RecursionError):  # it is not verified yet
+            if name == CALLER:
+                return bool(json.loads(body)[IS_ASYNC])
         return name not in self._declarations or self._declarations[name].function.is_async
 
     def _verify(self, name: str, request: Request) -> Call:
@@ -558,12 +584,14 @@ class Steps:
         return parse_call(request)
 
     async def _respond(self, name: str, request: Request) -> tuple[int, bytes]:
-        """Serve a callback.  Call it without an event loop unless `_is_async(name)`."""
+        """Serve a callback.  Call it without an event loop unless `_is_async()`."""
         try:
             call = self._verify(name, request)
         except Refused as refusal:
             return refusal.status, str(refusal).encode()
         try:
+            if name == CALLER and call.op == "query":
+                return (200, DONE) if await self._query_caller(call, json.loads(call.body)) else (409, ABSENT)
             if name not in self._declarations:
                 raise Error(
                     "NOT_FOUND", f"this service has no step {name}: import its module, or list it in former_names"

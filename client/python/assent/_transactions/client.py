@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import dataclasses
 import os
-import secrets
 import ssl
 import time
 import weakref
@@ -22,10 +21,11 @@ from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
 from .._errors import Error, OutcomeUnknown, note_interruption
 from .._participants.guarded_block import query_outcome, run_guarded
-from .._protocol.requests import begin_new, check_urls, report
+from .._protocol.requests import begin_new, check_urls, draw_xid, report
 from .._protocol.state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from .._protocol.transport import Token, Trace, Transport, quote
-from .global_block import run_global
+from .decided import run_decided
+from .global_block import T, run_global
 from .transaction import AsyncTransaction, Mode, Transaction
 
 CONTRADICTED = (
@@ -143,8 +143,7 @@ class BaseClient:
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
         deadline = time.monotonic() + wait
-        # Drawn here, so that OutcomeUnknown can name it.  Increasing xids keep the indexes of guard rows compact.
-        xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
+        xid = xid if xid is not None else draw_xid()  # here, so that OutcomeUnknown can name it
         try:
             submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
             return await await_end(self._transport, parse_state(submitted), deadline)
@@ -152,6 +151,11 @@ class BaseClient:
             if not isinstance(error, Error | OutcomeUnknown | TypeError | ValueError):
                 note_interruption(error, f"transaction {xid} may go on")
             raise
+
+    def _open_block(self, kind: type[T], wait: float, guard_table: str, fields: dict[str, Any]) -> SingleUse[T]:
+        if "decided_by" in fields:  # None is an error
+            return SingleUse(run_decided(self._transport, wait, fields.pop("decided_by"), fields))
+        return SingleUse(run_global(kind, self._transport, wait, check_table_name(guard_table), fields))
 
 
 class AsyncClient(BaseClient):
@@ -266,8 +270,7 @@ class AsyncClient(BaseClient):
         self, mode: Mode = "XA", *, wait: float = 10, guard_table: str = GUARD_TABLE, **fields: Any
     ) -> contextlib.AbstractAsyncContextManager[AsyncTransaction]:
         """See `Client.transaction()`."""
-        table = check_table_name(guard_table)
-        return SingleUse(run_global(AsyncTransaction, self._transport, wait, table, {"mode": mode, **fields}))
+        return self._open_block(AsyncTransaction, wait, guard_table, {"mode": mode, **fields})
 
     async def state(self, xid: str, *, wait: float = 0) -> State:
         """Get the state of a transaction, after waiting up to `wait` seconds for its end."""
@@ -318,11 +321,10 @@ class Client(BaseClient):
         """Commit at the end of the block, or roll back if it raises an exception.
 
         `wait` limits the wait for work that the leader does after the decision.  Keywords are fields of the begin.
+        With `decided_by`, a Django alias or a SQLAlchemy session, the block is part of that local transaction, whose
+        commit decides.  `steps` then names the `Steps` of a session, unless it has the same engine.
         """
-        table = check_table_name(guard_table)
-        return BlockingContext(
-            SingleUse(run_global(Transaction, self._transport, wait, table, {"mode": mode, **fields}))
-        )
+        return BlockingContext(self._open_block(Transaction, wait, guard_table, {"mode": mode, **fields}))
 
     close = make_blocking(AsyncClient.close)
     cluster_identity = make_blocking(AsyncClient.cluster_identity)

@@ -12,7 +12,6 @@ from .._databases.enclosing import check_enclosing_transactions, check_inner_blo
 from .._databases.hook_threads import start_hooks
 from .._errors import Error, OutcomeUnknown
 from .._protocol.requests import COMMITTED
-from .._protocol.state import await_descendants, await_end
 from .._protocol.transport import Transport
 from .transaction import BaseTransaction, Role
 
@@ -82,13 +81,7 @@ async def run_global(
                 await tx._release()
         if tx._late_hooks:
             start_hooks(tx._run_late_hooks, tx.xid)
-        if not (may_confirm := tx._may_block_callbacks()):
-            tx.state = await await_end(transport, tx.state, max(deadline, time.monotonic() + tx._min_wait))
-        if tx._has_children and tx._has_nested:
-            earlier, tx.state = tx.state, await await_descendants(transport, tx.state, deadline)
-            may_confirm &= tx.state is not earlier  # a confirm may read their rows
-        if may_confirm:
-            await tx._finish_steps_here()
+        await tx._await_commit(deadline)
         if outer is not None:
             outer._accept_vote(child)
     except BaseException as error:

@@ -113,11 +113,10 @@ class BaseTransaction:
         self, transport: Transport, begun: Mapping[str, Any], cluster: str | None, guard_table: str, role: Role
     ) -> None:
         self.xid = begun["xid"]
-        self.state = parse_state(begun)
+        self._adopt(begun)
         self._transport = transport
         self._cluster = cluster
         self._mode = begun["mode"]
-        self._incarnation = begun.get("incarnation", "")
         self._guard_table = guard_table
         self._members: list[Member] = []
         self._branches: set[str] = set()
@@ -125,8 +124,6 @@ class BaseTransaction:
         self._released: list[Local] = []
         self._late_hooks: list[Callable[[], None]] = []  # of a joined request
         self._is_open = True
-        timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
-        self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
         self._outer, self._is_nested = role.outer, role.is_nested
         # The work of TCC is undone by its cancels, wherever it is written.
         self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
@@ -142,6 +139,11 @@ class BaseTransaction:
         self._needs_restoring = False  # an AT branch may have committed
         self._min_wait = 0.0  # after the commit
         self._has_nested = True  # until the cluster says otherwise
+
+    def _adopt(self, begun: Mapping[str, Any]) -> None:
+        self.state, self._incarnation = parse_state(begun), begun.get("incarnation", "")
+        timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
+        self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
 
     @classmethod
     async def _begin(cls, transport: Transport, fields: Mapping[str, Any], guard_table: str, role: Role) -> Self:
@@ -191,6 +193,9 @@ class BaseTransaction:
 
     async def _start_step(self, execution: "Execution") -> None:
         """Call it before the step's local transaction begins."""
+
+    async def _check_step_database(self, name: str | None) -> None:
+        """Fail if a step could not work in that database."""
 
     async def _register_step(self, execution: "Execution") -> Call:
         parent = {"xid": self.xid, "incarnation": self._incarnation or None}
@@ -291,6 +296,7 @@ class BaseTransaction:
     async def _register(self, branch: str | None, **fields: Any) -> dict[str, Any]:
         """The caller decrements `_incomplete` once the branch is ready."""
         self._check_open()
+        await self._ensure_begun()
         branch = branch or f"{len(self._branches) + 1:02}"
         if branch in self._branches:  # the cluster would take it for a repetition
             raise ValueError(f"the transaction already has a branch {branch!r}")
@@ -388,6 +394,16 @@ class BaseTransaction:
                 self.state = await report(self._transport, "transaction/finished", xid=self.xid) or self.state
             else:
                 self._min_wait = REPORT_SECONDS  # only the leader can tell whether that branch is lost
+
+    async def _await_commit(self, deadline: float) -> None:
+        """Wait for the work that follows the decision."""
+        if not (may_confirm := self._may_block_callbacks()):
+            self.state = await await_end(self._transport, self.state, max(deadline, time.monotonic() + self._min_wait))
+        if self._has_children and self._has_nested:
+            earlier, self.state = self.state, await await_descendants(self._transport, self.state, deadline)
+            may_confirm &= self.state is not earlier  # a confirm may read their rows
+        if may_confirm:
+            await self._finish_steps_here()
 
     async def _request_commit(self, wait: float) -> None:
         """Raise Error only if no attempt has committed."""
@@ -577,7 +593,7 @@ class AsyncTransaction(BaseTransaction):
     async def join(self, resource: str, connection: object, *, branch: str | None = None) -> None:
         """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
         if self._mode == "TCC":
-            raise ValueError("join() needs the mode XA or AT")
+            raise ValueError("join() needs the mode XA or AT, and a transaction without decided_by")
         if is_connector(connection):
             raise TypeError("join() takes a connection, not a function that opens one")
         if self._outer is not None and self._outer._has_member(connection):
@@ -631,6 +647,7 @@ class AsyncTransaction(BaseTransaction):
     async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
         """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""
         self._check_open()
+        await self._ensure_begun()
         report_event("lock", self)
         mode, poll = "shared" if shared else "exclusive", Poll(math.inf)
         lock = await post_undecided(

@@ -33,6 +33,7 @@ from ..._errors import Error
 WATCH = "_assent_watch"
 REPLACED = "_assent_replaced"  # of a connection that a step has got: that of its caller
 ROLLBACK_CHECKS = "_assent_rollback_checks"
+AFTER_ROLLBACK = "_assent_after_rollback"  # the hooks of the open transaction
 HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic()
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
 CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
@@ -189,7 +190,7 @@ def send_statement(cursor: Any, sql: object, send: Callable[[], Any], is_batch: 
         return usage.run_alone(wrapper, send) if is_alone else send()
     if current_handler.get():
         run(commit_held_blocks(wrapper))
-    scope, watch = find_watching_scope(), find_watch(wrapper)
+    scope, watch = find_watching_scope(wrapper), find_watch(wrapper)
     if (scope is None and watch is None) or id(wrapper.connection) in enlisted or wrapper.connection is None:
         return send()
     wrapper.validate_no_broken_transaction()
@@ -373,6 +374,7 @@ def commit(original: Callable[[Any], None], wrapper: Any) -> None:
                     wrapper.close()
             raise
     original(wrapper)
+    wrapper.__dict__.pop(AFTER_ROLLBACK, None)
 
 
 def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -382,6 +384,8 @@ def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
     elif watch := find_watch(wrapper):
         watch.note_rollback()
     original(wrapper)
+    for hook in wrapper.__dict__.pop(AFTER_ROLLBACK, ()):
+        run(hook())
 
 
 def set_rollback(original: Callable[..., None], wrapper: Any, rollback: bool) -> None:

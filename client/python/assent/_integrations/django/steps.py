@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import functools
 import os
 from collections.abc import AsyncIterator, Iterator, Mapping
 from typing import Any
@@ -9,16 +10,19 @@ from typing import Any
 from django.conf import settings
 from django.db import connections
 from django.utils import timezone, translation
+from django.utils.module_loading import import_string
 
 from ..._base.blocking import run
 from ..._databases.database import Database
 from ..._databases.drivers import wrap_connection
 from ..._steps import values
 from ..._steps.databases import StepDatabase
+from ..._steps.steps import Steps
 from .hooks import REPLACED, blocks, commit_held_blocks
 from .local import TENANT, find_wrapper, has_tenants, is_in_test
 
 LOCAL_TIME, LANGUAGE = "localTime", "language"  # in a step's payload
+ALIAS = "alias"  # in a caller's
 
 
 class DjangoAlias(StepDatabase):
@@ -60,9 +64,19 @@ class DjangoAlias(StepDatabase):
 
     @contextlib.asynccontextmanager
     async def open_handle(self, payload: Mapping[str, Any]) -> AsyncIterator[Any]:
-        alias = self.source() if callable(self.source) else self.source
+        alias = payload.get(ALIAS) or (self.source() if callable(self.source) else self.source)
         with suspend_transactions(alias), enter_tenant(alias, payload):
             yield alias
+
+
+@functools.cache
+def get_steps() -> Steps:
+    return Steps(
+        DjangoAlias("default"),
+        url=getattr(settings, "ASSENT_SERVICE_URL", None),
+        key=getattr(settings, "ASSENT_PROPAGATION_KEY", None),
+        context=[import_string(path) for path in getattr(settings, "ASSENT_STEP_CONTEXT", ())],
+    )
 
 
 @contextlib.contextmanager

@@ -4,10 +4,11 @@ import importlib
 from typing import Any
 
 from . import overwrites
+from .callers import SessionCaller as open_caller
 from .local import open_sqlalchemy as open_local
 from .rollbacks import list_enclosing
 
-__all__ = ["list_enclosing", "open_local", "open_sender", "overwrites", "prepare_outbox"]
+__all__ = ["list_enclosing", "open_caller", "open_local", "open_sender", "overwrites", "prepare_outbox"]
 
 
 def prepare_outbox() -> Any:

@@ -104,7 +104,7 @@ def listen_to_statements(name: str) -> None:
         if id(connection.connection.driver_connection) in enlisted:
             return False
         engine = connection.engine
-        scope, watch = find_watching_scope(), find_watch(connection)
+        scope, watch = find_watching_scope(connection), find_watch(connection)
         commit_held_blocks(engine)
         if scope is None and watch is None:
             return False
@@ -139,7 +139,7 @@ for event_name in "do_execute", "do_executemany", "do_execute_no_params":
 
 def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     """The application uses the driver's cursors, so only its commit passes the library."""
-    scope = find_watching_scope()
+    scope = find_watching_scope(pooled)
     if scope is None or engine.dialect.is_async or "commit" in vars(pooled):
         return
     connection = pooled.dbapi_connection

@@ -1,0 +1,129 @@
+"""A session whose commit decides a global transaction.  This module adds a listener when it is imported."""
+
+import contextlib
+from typing import Any
+
+from sqlalchemy import Connection, event, util
+from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
+
+from ..._base.blocking import is_blocking, run
+from ..._base.integrations import list_classes
+from ..._databases.database import ENDED, NO_COMMIT
+from ..._databases.drivers import wrap_connection
+from ..._errors import Error
+from ..._steps.callers import AUTOCOMMIT, Caller, Hook
+from ..._steps.steps import IS_ASYNC, Steps, all_steps
+from .hooks import is_autocommit
+from .internals import call, has_begun, mute_after_commit, prepare_commit
+
+AT_END = "assent.callers"  # in Session.info
+NO_STEPS = (
+    "decided_by needs the assent.Steps that JoinMiddleware has got, whose URL the cluster asks for the outcome, and "
+    "none has this session's engine: create one, or pass it as steps="
+)
+
+
+@event.listens_for(Session, "after_transaction_end")
+def call_hooks(session: Session, transaction: SessionTransaction) -> None:
+    for wait, hook in session.info.pop(AT_END, ()) if transaction.parent is None else ():
+        wait(hook())
+
+
+def find_steps(session: Session) -> Steps:
+    for steps in sorted(all_steps, key=lambda steps: not steps._is_serving):
+        bind = getattr(steps._database, "kw", {}).get("bind", steps._database)
+        if getattr(bind, "sync_engine", bind) is session.get_bind().engine:
+            return steps
+    raise ValueError(NO_STEPS)
+
+
+class SessionCaller(Caller):
+    def __init__(self, handle: Any, steps: Steps | None) -> None:
+        is_scoped = {"scoped_session", "async_scoped_session"} & {name for _, name in list_classes(handle)}
+        target = handle() if is_scoped else handle
+        self._session = session = getattr(target, "sync_session", target)
+        self._is_async = session is not target
+        if not isinstance(session, Session) or self._is_async == is_blocking.get():
+            raise TypeError("decided_by takes a Session with Client, and an AsyncSession with AsyncClient")
+        super().__init__(steps or find_steps(session), session)
+        self.steps._get_database().check("the session of decided_by", self._is_async)
+        self.payload[IS_ASYNC] = self._is_async
+        self._listeners = contextlib.ExitStack()
+        self._refusal: Error | None = None  # kept, because the application may catch it
+        self._hook_error: Exception | None = None
+
+    def _refuse_commit(self, connection: Connection) -> None:
+        connection.invalidate()  # after a listener's error, the pool would get the open transaction
+        self._refusal = Error("CONFLICT", f"{NO_COMMIT}: call flush() inside it, not commit()")
+        raise self._refusal
+
+    def _begin(self) -> None:
+        """A transaction that has only begun by itself, as with the query for the user, becomes that of the block."""
+        session = self._session
+        self._connection = self.owner = connection = session.connection()
+        self.database = wrap_connection(driver := connection.connection.driver_connection)
+        if is_autocommit(connection):
+            raise ValueError(AUTOCOMMIT)
+        self._transaction = session.get_transaction()
+        is_explicit = self._transaction.origin is not SessionTransactionOrigin.AUTOBEGIN
+        self._commits = has_begun(session, connection)
+        self.is_enclosed = is_explicit or session.in_nested_transaction() or not self._commits
+        if self.is_enclosed:
+            if not self.database.KINDS and not driver.in_transaction:  # or SQLite's savepoint would commit
+                connection.exec_driver_sql("begin")
+            self._transaction = session.begin_nested()
+        event.listen(connection, "commit", self._refuse_commit)
+        self._listeners.callback(event.remove, connection, "commit", self._refuse_commit)
+
+    async def begin(self) -> None:
+        await call(self._is_async, self._begin)
+
+    def _flush(self) -> None:
+        if self._refusal is not None:
+            raise self._refusal
+        if not self._transaction.is_active or self._connection.invalidated:
+            raise Error("CONFLICT", ENDED)
+        prepare_commit(self._transaction)  # no code of the application runs between the row and the commit
+        if self.database.is_autocommitting():  # the adapter for asyncpg begins with the first statement
+            self._connection.exec_driver_sql("select 1")
+
+    async def flush(self) -> None:
+        await call(self._is_async, self._flush)
+
+    def _commit(self) -> None:
+        self._listeners.close()
+        if not self._connection.in_transaction():  # another task has used the session
+            raise Error("CONFLICT", ENDED)
+        try:
+            with mute_after_commit(self._session) if self.is_enclosed else contextlib.nullcontext():
+                self._transaction.commit()
+        except Exception as error:
+            if self._connection.get_transaction() is not None:  # a failed commit leaves it
+                raise
+            self._hook_error = error
+
+    async def commit(self) -> None:
+        await call(self._is_async, self._commit)
+
+    def _rollback(self) -> None:
+        self._listeners.close()
+        if self.is_enclosed:
+            with contextlib.suppress(Exception):  # the savepoint may be gone, and its work must not stay
+                self._transaction.rollback()
+                return
+        with contextlib.suppress(Exception):
+            self._session.rollback()
+        with contextlib.suppress(Exception):
+            if not self._connection.closed:  # the session is bound to it
+                self._connection.rollback()
+
+    async def rollback(self) -> None:
+        await call(self._is_async, self._rollback)
+
+    def run_hooks(self) -> None:
+        if self._hook_error is not None:
+            raise self._hook_error
+
+    def call_at_end(self, hook: Hook) -> None:
+        if self._commits:
+            self._session.info.setdefault(AT_END, []).append((util.await_only if self._is_async else run, hook))

@@ -1,0 +1,217 @@
+"""A transaction that the commit of its caller's local transaction decides (docs/reference/steps.md).
+
+    local begin --- work --- flush --- insert the row --- delegate --- local commit --- conclude
+                      '--- the first step or request begins it
+
+The row precedes the delegation, so the cluster's query waits for its lock.  If the local transaction began before the
+block, the block ends after the delegation, and a hook of that transaction concludes.
+"""
+
+import contextlib
+import contextvars
+import threading
+import time
+from collections.abc import AsyncIterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from .._base.blocking import is_blocking, is_in_event_loop, shield
+from .._base.inspection import check_strict, end_inspection
+from .._base.integrations import find_integration
+from .._base.scope import Block, Scope, current, enter_scope, log
+from .._databases.database import ENDED, Database
+from .._databases.savepoints import check_losses
+from .._errors import Error, OutcomeUnknown, wrap_hook_errors
+from .._protocol.requests import COMMITTED, REPORT_SECONDS, begin_new, draw_xid, post_undecided
+from .._protocol.state import ROLLBACKS, State, limit_wait_ms, parse_state
+from .._protocol.transport import Transport
+from .deferred import DeferredTransaction
+from .global_block import UNSEEN
+from .transaction import AsyncTransaction, Role, Transaction
+
+if TYPE_CHECKING:
+    from .._steps.callers import Caller
+    from .._steps.steps import Execution
+
+NESTED = (
+    "decided_by cannot decide within a joined request, a step, a guarded block or another transaction: make the "
+    "writes a step of that transaction, or begin an independent one in assent.outside()"
+)
+
+# In check_steps(): the transaction of its action, and the class that then stands for the cluster.
+simulation: contextvars.ContextVar[tuple[Any, type["DecidedTransaction"]] | None] = contextvars.ContextVar(
+    "assent_simulation", default=None
+)
+
+
+class DecidedTransaction(DeferredTransaction):
+    _is_claimed = True  # it has no parent
+    _branch = ""  # of the caller's row, once the cluster may have got the delegation
+
+    def __init__(self, transport: Transport, fields: Mapping[str, Any], caller: "Caller", wait: float) -> None:
+        fields = dict(fields)
+        role = Role(check_strict(fields.pop("strict", False)), is_joined=False, outer=None)
+        self._fields = fields | {"mode": "TCC", "xid": fields.get("xid") or draw_xid()}
+        super().__init__(transport, self._fields | {"status": "ACTIVE", "reason": ""}, None, caller.steps._table, role)
+        self._caller, self._wait, self._lock = caller, wait, threading.Lock()
+        self._scope.effects, self._scope.markers, self._scope.savepoints = ([],), ([],), {}
+        self._scope.refuses_suspicions = True
+
+    def _check_settings(self) -> None:
+        self._caller.steps._read_settings()
+
+    async def _ensure_begun(self) -> None:
+        if self._is_begun:
+            return
+        async with self._claim():
+            if not self._is_begun:
+                transport = self._transport.adapt()
+                self._adopt(await begin_new(transport, "transaction/begin", **self._fields))
+                self._cluster, self._is_begun = await transport.fetch_identity(), True
+
+    async def _start_step(self, execution: "Execution") -> None:
+        await self._ensure_begun()
+
+    async def _check_step_database(self, name: str | None) -> None:
+        await self._caller.check_step_database(name)
+
+    def _list_databases(self) -> list[Database]:
+        return [self._caller.database]
+
+    async def _flush(self) -> None:
+        self._check_failures()  # the error of a flush would hide the cause
+        await self._caller.flush()
+        self._is_open = False
+        await self._scope.check_servers()
+
+    async def _vote(self) -> None:
+        self._check_failures()
+        if self._incomplete or self._caller.database.has_failed():
+            raise Error("CONFLICT", "a registration failed inside the block" if self._incomplete else ENDED)
+        check_losses(self._scope)
+        end_inspection(self._scope)
+        if self._is_begun:
+            query = await self._caller.write_row(self.xid)
+            self._branch = query["branch"]
+            self.state = parse_state(await post_undecided(self._transport, "transaction/delegate", **query))
+            if self.state.status != "PREPARING":  # as the response to a repetition
+                raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}")
+
+    async def _roll_back(self, cause: BaseException, wait: float) -> None:
+        try:
+            with shield():
+                await self._caller.rollback()
+        finally:
+            await super()._roll_back(cause, wait)
+        if not self._is_begun:
+            self.state = State(self.xid, "ROLLED_BACK")
+
+    async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
+        if self._branch and await self._post_conclusion(False, wait):
+            return False
+        return await super()._request_rollback(doubt, reason, wait)
+
+    async def _post_conclusion(self, is_committed: bool, wait: float) -> bool:
+        """Return whether the cluster has accepted it.  Otherwise its query decides."""
+        may_block_query = is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
+        is_waiting = not (self._may_block_callbacks() if is_committed else may_block_query)
+        fields: dict[str, Any] = {"xid": self.xid, "branch": self._branch, "committed": is_committed}
+        fields |= {"waitMs": wait_ms} if (wait_ms := is_waiting and limit_wait_ms(wait)) else {}
+        try:
+            with shield():
+                found = await self._transport.request("POST", "transaction/conclude", fields, timeout=REPORT_SECONDS)
+                self.state, self._has_nested = parse_state(found), found.get("nestedCount") != 0
+                return True
+        except (Error, OutcomeUnknown) as error:
+            log.debug("the conclusion of %r is left to the cluster's query: %s", self.xid, error)
+        return False
+
+    async def _report_commit(self) -> None:
+        """Call it only with proof that the row has committed."""
+        deadline = time.monotonic() + self._wait
+        if self._branch and await self._post_conclusion(True, self._wait):
+            await self._await_commit(deadline)
+            if self.state.outcome:
+                log.warning("transaction %r has the outcome %s", self.xid, self.state.outcome)
+        else:
+            self.state = State(self.xid, "COMMITTED")
+
+    async def _follow_end(self) -> None:
+        """The local transaction has ended, and only the row tells how: a commit may silently roll back."""
+        is_committed = None
+        with contextlib.suppress(Exception), enter_scope(Scope()):
+            is_committed = await self._caller.query_row()
+        if is_committed:
+            await self._report_commit()
+            return
+        await self._post_conclusion(False, self._wait)
+        if is_committed is not None and self.state.status == "PREPARING":
+            self.state = State(self.xid, "ROLLING_BACK")
+
+    async def _commit(self, wait: float) -> None:
+        caller = self._caller
+        if caller.is_enclosed and self._branch:
+            caller.call_at_end(self._follow_end)
+        try:
+            await caller.commit()
+        except BaseException as error:
+            with shield():
+                await caller.rollback()
+            if not self._branch or caller.is_enclosed:
+                raise
+            if not isinstance(error, Exception):
+                self._note_interruption(error)
+                raise
+            await self._follow_end()
+            if self.state.status in ROLLBACKS:
+                raise
+            if self.state.status not in COMMITTED:
+                raise OutcomeUnknown("the local commit has failed, and the query decides", self.xid) from error
+            log.warning("transaction %r has committed, although its commit raised %s", self.xid, type(error).__name__)
+        else:
+            if not (caller.is_enclosed and self._branch):
+                await self._report_commit()
+        with wrap_hook_errors():
+            caller.run_hooks()
+
+
+class AsyncDecided(DecidedTransaction, AsyncTransaction):
+    pass
+
+
+class BlockingDecided(DecidedTransaction, Transaction):
+    pass
+
+
+@contextlib.asynccontextmanager
+async def run_decided(
+    transport: Transport, wait: float, handle: object, fields: Mapping[str, Any]
+) -> AsyncIterator[Any]:
+    fields, scope = dict(fields), current.get()
+    trial, kind = simulation.get() or (None, BlockingDecided if is_blocking.get() else AsyncDecided)
+    if fields["mode"] == "AT" or fields.get("parent") or "branches" in fields:
+        raise ValueError("a transaction with decided_by has neither the mode AT, a parent nor branches at its begin")
+    if isinstance(scope, Block) and scope.is_open and (trial is None or scope.tx is not trial):
+        raise Error("INVALID", NESTED)
+    if (integration := find_integration(handle)) is None:
+        raise TypeError("decided_by takes the alias of a Django database, or a Session or AsyncSession of SQLAlchemy")
+    caller = integration.open_caller(handle, fields.pop("steps", None))
+    with enter_scope(Scope(scope)):  # its own statements are not those of check_steps()
+        tx = kind(transport, fields, caller, wait)
+        tx._check_settings()
+        with tx._scope.delay_response():
+            await caller.begin()
+            tx._scope.decider = caller.owner
+            try:
+                try:
+                    with tx._scope:
+                        yield tx
+                        if current.get() is not tx._scope:
+                            raise tx._fail(UNSEEN)
+                        await tx._flush()
+                finally:
+                    tx._check_escape(is_flushed=False)
+                await tx._vote()
+            except BaseException as error:
+                await tx._roll_back(error, wait)
+                raise
+            await tx._commit(wait)
