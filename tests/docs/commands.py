@@ -126,7 +126,7 @@ def run(folder: str, blocks: List[Block]) -> int:
     port = free_ports(4 * PORTS_APART)[0]  # those of the nodes, and of banks
     ports = {str(8080 + i): port + i for i in range(NODES)}
     ports.update({str(7080 + i): port + PORTS_APART + i for i in range(NODES)})
-    ports.update({str(9001 + i): port + 3 * PORTS_APART + i for i in range(2)})
+    ports.update({str(9001 + i): port + 3 * PORTS_APART + i for i in range(3)})
     endpoints = ",".join(f"127.0.0.1:{port + i}" for i in range(NODES))
     script = script_of(folder, blocks, ports, port)
     # what `make test` sets for the tests is not in a reader's shell

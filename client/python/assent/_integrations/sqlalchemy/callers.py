@@ -1,4 +1,4 @@
-"""A session whose commit decides a global transaction.  This module adds a listener when it is imported."""
+"""A session whose commit decides a global transaction."""
 
 import contextlib
 from typing import Any
@@ -23,7 +23,6 @@ NO_STEPS = (
 )
 
 
-@event.listens_for(Session, "after_transaction_end")
 def call_hooks(session: Session, transaction: SessionTransaction) -> None:
     for wait, hook in session.info.pop(AT_END, ()) if transaction.parent is None else ():
         wait(hook())
@@ -126,4 +125,6 @@ class SessionCaller(Caller):
 
     def call_at_end(self, hook: Hook) -> None:
         if self._commits:
+            if not event.contains(self._session, "after_transaction_end", call_hooks):
+                event.listen(self._session, "after_transaction_end", call_hooks)
             self._session.info.setdefault(AT_END, []).append((util.await_only if self._is_async else run, hook))
