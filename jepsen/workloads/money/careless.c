@@ -116,13 +116,16 @@ static bool apply_command(struct money *m, const struct sut_node *node, const st
     return strcmp(error, "refused") != 0;
 }
 
-/* Mostly an unfinished one; otherwise a flagged one, or one of the latest.  True: it is in doubt. */
+/* Mostly one in doubt or another unfinished one; otherwise a flagged or a recent one.  True: in doubt. */
 static bool choose_xid(struct money *m, const struct sut_node *node, char *xid, size_t size)
 {
     const uint32_t luck = draw(m, 16), back = draw(m, RECENT);
-    json_t *page = luck == 0   ? NULL
-                   : luck == 1 ? get(node, "/api/v1/transactions?outcome=HEURISTIC,UNVERIFIED")
-                               : get(node, "/api/v1/transactions?olderThanMs=1");
+    json_t *page = luck > 1 ? get(node, "/api/v1/transactions?outcome=IN_DOUBT") : NULL;
+    if (luck > 0 && json_array_size(json_object_get(page, "transactions")) == 0) {
+        json_decref(page);
+        page = get(node, luck == 1 ? "/api/v1/transactions?outcome=HEURISTIC,UNVERIFIED"
+                                   : "/api/v1/transactions?olderThanMs=1");
+    }
     const json_t *rows = json_object_get(page, "transactions");
     const json_t *row =
         json_array_get(rows, json_array_size(rows) > 0 ? draw(m, (uint32_t)json_array_size(rows)) : 0);

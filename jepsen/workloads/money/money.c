@@ -6,18 +6,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NS_PER_MS       UINT64_C(1000000)
-#define EVENT_MS        5000  /* about so long from one event to the next */
-#define LIST_MS         20000 /* well within the shortest retention */
-#define SETTLE_MS       1000
-#define BACK_OFF_MS     100 /* after a refusal */
-#define SET_UP_TRIES    30
-#define FINAL_MS        90000 /* until everything must have ended */
-#define RETENTION_MS    60000 /* the least that the cluster allows */
-#define REUSE_S         64    /* after its begin an xid is used again */
-#define CUT_OFF_MS      12000 /* without a standby: calls time out and are repeated */
-#define CARELESS_ONE_IN 4     /* operations */
-#define LAG_MS          1000  /* of new transfers that a lagging standby misses */
+#define NS_PER_MS        UINT64_C(1000000)
+#define EVENT_MS         5000  /* about so long from one event to the next */
+#define LIST_MS          20000 /* well within the shortest retention */
+#define SETTLE_MS        1000
+#define BACK_OFF_MS      100 /* after a refusal */
+#define SET_UP_TRIES     30
+#define FINAL_MS         90000 /* until everything must have ended */
+#define RETENTION_MS     60000 /* the least that the cluster allows */
+#define REUSE_S          64    /* after its begin an xid is used again */
+#define CUT_OFF_MS       12000 /* without a standby: calls time out and are repeated */
+#define CARELESS_ONE_IN  4     /* operations */
+#define CARELESS_LEAD_MS 5000  /* in which he may settle before the other operator does */
+#define LAG_MS           1000  /* of new transfers that a lagging standby misses */
 
 _Static_assert(offsetof(struct money, banks) == 0, "money_check() finds its state");
 
@@ -328,7 +329,8 @@ static void operate(struct run *r, struct money *m, const struct sut_node *node,
         operator_settle(m, node, done);
     pthread_mutex_lock(&r->lock);
     const uint64_t pause_ms = r->final ? 0 : lists && done->type == OP_OK ? LIST_MS : SETTLE_MS;
-    *(lists ? &m->list_ns : &m->settle_ns) = run_now_ns(r) + pause_ms * NS_PER_MS;
+    const uint64_t head_start_ms = m->has_careless_operator && !lists && !r->final ? CARELESS_LEAD_MS : 0;
+    *(lists ? &m->list_ns : &m->settle_ns) = run_now_ns(r) + (pause_ms + head_start_ms) * NS_PER_MS;
     m->operating = false;
     const bool waits = r->final && lists && !m->all_ended;
     pthread_mutex_unlock(&r->lock);
