@@ -156,6 +156,26 @@ class PoolTest {
     }
 
     @Test
+    void aPoolOfMariaDbSaysOnceThatItCannotWriteGuardRows() throws Exception {
+        List<String> warnings = new CopyOnWriteArrayList<>();
+        java.util.logging.Logger log = java.util.logging.Logger.getLogger("assent.jta");
+        log.setFilter(record -> !record.getMessage().contains("cannot write to") || warnings.add(record.getMessage()));
+        World.sql(MARIADB).execute("rename table assent_branch to hidden_branch");
+        try {
+            open();
+            for (int transfer = 0; transfer < 2; transfer++) {
+                beginTransfer();
+                jta.commit();
+            }
+        } finally {
+            World.sql(MARIADB).execute("rename table hidden_branch to assent_branch");
+            log.setFilter(null);
+        }
+        assertEquals(1, warnings.size());
+        assertEquals(List.of(-10L, 10L), balances(account));
+    }
+
+    @Test
     void theGuardTableMayBeInAnotherSchema() throws Exception {
         World.sql(POSTGRESQL).execute("create schema own; create table own.assent_branch (like assent_branch including all)");
         PGXADataSource source = (PGXADataSource) World.xa(POSTGRESQL);

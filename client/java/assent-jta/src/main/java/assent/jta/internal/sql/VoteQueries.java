@@ -10,6 +10,7 @@ import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** Asks the server of one pool whether a branch has written, and collects the evidence that the leader needs to finish it. */
 public final class VoteQueries {
@@ -34,11 +35,14 @@ public final class VoteQueries {
     private static final String NO_PRIVILEGE = "42501";
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
+    private static final String NO_GUARD_ROWS = "The pool of {0} cannot write to assent_branch, so a commit that the leader "
+            + "finishes may end as UNVERIFIED. Run `assentctl resource test {0}`, and grant INSERT on that table";
 
     private final Resource resource;
     private final RoleCheck roleCheck;
     private final IdentityCheck identityCheck;
     private final GuardTables guardTables = new GuardTables();
+    private final AtomicBoolean hasWarned = new AtomicBoolean();
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
     private volatile boolean metRefusal;
 
@@ -149,6 +153,9 @@ public final class VoteQueries {
                     throw e;
                 }
                 guardTables.recordAbsence();
+                if (!hasWarned.getAndSet(true)) {
+                    JtaSupport.LOG.log(Level.WARNING, NO_GUARD_ROWS, resource.name());
+                }
             }
         }
 
