@@ -578,6 +578,25 @@ def test_a_view_is_checked_through_djangos_test_client(shop):
         check()
 
 
+@for_kinds(["asgi-psycopg-postgresql", "wsgi-sqlite3-sqlite"])
+def test_the_view_of_a_called_service_is_checked_too(shop):
+    async def plan():
+        await shop.call(shop.saga, 10)
+
+    shop.plan = plan
+    assert assent.testing.check_steps(lambda: django.test.Client().post("/run"), shop.read) == 110
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_check_names_the_request_whose_error_a_view_has_caught(shop):
+    def action():
+        with contextlib.suppress(assent.Error), create_http(shop.url) as http:
+            http.post(f"{shop.url}/run")
+
+    with pytest.raises(assent.Error, match="cannot include another service"):
+        assent.testing.check_steps(action, shop.read)
+
+
 @for_kinds(["fastapi-asyncpg-postgresql"])
 def test_a_handler_is_checked_through_fastapis_test_client(shop):
     app = fastapi.FastAPI()

@@ -15,6 +15,7 @@ from .._transactions.transaction import BaseTransaction, Role
 from .steps import Execution
 
 REFUSAL = "a refused decision"
+SERVICE = "check_steps() cannot include another service: replace the request in the test"
 SHARED = (
     "in a TestCase, the caller's rollback would also undo this step, so that its compensation is not tested: use "
     "TransactionTestCase"
@@ -36,7 +37,8 @@ class Trial(BaseTransaction):
         self.has_refused = False
 
     async def _ensure_begun(self) -> None:
-        raise Error("UNSUPPORTED", "check_steps() cannot include another service: replace the request in the test")
+        self._fail(SERVICE)  # the action may catch the error
+        raise Error("UNSUPPORTED", SERVICE)
 
     async def _start_step(self, execution: Execution) -> None:
         execution.call = Call(xid=self.xid, branch=self._draw_step_branch(), op="try")

@@ -34,6 +34,7 @@ from .._databases.rows import Rows, create_identity, is_missing_table, lock_conf
 from .._databases.savepoints import check_losses, record_call
 from .._errors import Error, Refused, add_note
 from .._participants.guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
+from .._transactions.decided import simulation
 from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
 from .._transactions.transaction import BaseTransaction
 from . import values as _values
@@ -390,6 +391,8 @@ class Steps:
     ) -> AsyncIterator[Work]:
         """A context for the step's function."""
         scope = current.get()
+        if (trial := simulation.get()) and not (scope and (scope.is_deliberate or isinstance(scope, Block))):
+            scope = trial[0]._scope  # which a middleware has replaced
         if scope is None or (tx := scope.tx) is None:
             async with self._run_alone(declaration, args, options) as work:
                 yield work
