@@ -96,11 +96,6 @@ public abstract class TransactionEngine
                 recoveryInterval.toMillis(), recoveryInterval.toMillis(), TimeUnit.MILLISECONDS);
     }
 
-    /**
-     * Sets the isolation level of the thread's transaction in all its databases, before the first one joins it.
-     *
-     * @param level one of the {@code TRANSACTION_} constants of {@link java.sql.Connection}
-     */
     public void setTransactionIsolation(int level) {
         if (!Pool.isIsolationLevel(level)) {
             throw new IllegalArgumentException("there is no isolation level " + level);
@@ -108,10 +103,6 @@ public abstract class TransactionEngine
         requireTransaction().setIsolation(level);
     }
 
-    /**
-     * Like {@link #setTransactionIsolation} in the transaction of a request from another service, whose handler could not
-     * choose the level at the begin. It does nothing in any other transaction.
-     */
     public void setJoinedIsolation(int level) {
         GlobalTransaction transaction = activeTransaction();
         if (transaction != null && transaction.completion.isNested() && !Objects.equals(transaction.isolation(), level)) {
@@ -124,7 +115,6 @@ public abstract class TransactionEngine
         }
     }
 
-    /** Whether the thread's transaction is that of a request from another service. */
     public boolean isJoined() {
         GlobalTransaction transaction = activeTransaction();
         return transaction != null && transaction.completion.isNested();
@@ -357,7 +347,6 @@ public abstract class TransactionEngine
         return currentTransaction();
     }
 
-    /** The xid of the thread's transaction, or null. */
     @Override
     public String getTransactionKey() {
         GlobalTransaction transaction = currentTransaction();
