@@ -21,7 +21,6 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <feign.version>13.6</feign.version>
   </properties>
 
   <dependencyManagement>

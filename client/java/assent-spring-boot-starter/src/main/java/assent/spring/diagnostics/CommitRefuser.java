@@ -3,6 +3,7 @@ package assent.spring.diagnostics;
 import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.diagnostics.TransactionFacts;
+import assent.spring.diagnostics.web.SentRequests;
 import assent.spring.internal.pools.SpringFramework;
 import java.util.function.Consumer;
 import org.springframework.beans.factory.BeanFactory;

@@ -13,6 +13,7 @@ import assent.jta.internal.Jdbc;
 import assent.jta.internal.WriteRule;
 import assent.spring.Outbox;
 import assent.spring.diagnostics.jpa.LostUpdates;
+import assent.spring.diagnostics.web.Handlers;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.pools.ForeignConnection;
 import assent.spring.internal.pools.ForeignPools;
@@ -31,7 +32,7 @@ import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 
 /** Compares the writes of participants and consumers with what their guard rows say, on any pool. */
-public final class GuardChecks implements GuardObserver, ForeignPools.Watcher, SmartInitializingSingleton {
+public final class GuardChecks implements GuardObserver, ForeignPools.Watcher, Handlers, SmartInitializingSingleton {
     private static final int STATUSES_MAX = 10_000;
     private static final Pattern CONTAINERS = Pattern.compile("org\\.springframework\\.(?:kafka|jms|amqp\\.rabbit)\\.listener");
     private static final ThreadLocal<Boolean> IS_LISTENER = ThreadLocal.withInitial(
@@ -168,6 +169,21 @@ public final class GuardChecks implements GuardObserver, ForeignPools.Watcher, S
     @Override
     public ForeignConnection watch(Connection target, ForeignPools pools, String name, boolean outside) {
         return new WatchedConnection(target, pools, name, outside, this);
+    }
+
+    @Override
+    public void beginRun(String route, UnaryOperator<String> headers, boolean isForward) {
+        HandlerChecks.begin(this, route, headers, isForward);
+    }
+
+    @Override
+    public Run findRun() {
+        return HandlerChecks.find();
+    }
+
+    @Override
+    public void endRun() {
+        HandlerChecks.end();
     }
 
     /** The rule for a statement of this thread, or null. */

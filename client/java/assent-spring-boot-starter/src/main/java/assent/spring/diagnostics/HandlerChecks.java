@@ -7,6 +7,8 @@ import assent.jta.diagnostics.DoubtPolicy;
 import assent.jta.diagnostics.DoubtPolicy.Refusal;
 import assent.jta.diagnostics.MissedIncrements;
 import assent.jta.internal.WriteRule;
+import assent.spring.diagnostics.web.Handlers;
+import assent.spring.diagnostics.web.SentRequests;
 import java.util.Objects;
 import java.util.function.UnaryOperator;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -16,7 +18,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * One run of the handler of a participant's call. It compares the handler's writes and its status with what the guard has done.
  * As a rule for statements, it only notes writes.
  */
-public final class HandlerChecks implements WriteRule, TransactionSynchronization {
+final class HandlerChecks implements Handlers.Run, WriteRule, TransactionSynchronization {
     private static final ThreadLocal<HandlerChecks> CURRENT = new ThreadLocal<>();
 
     final GuardChecks owner;
@@ -56,7 +58,7 @@ public final class HandlerChecks implements WriteRule, TransactionSynchronizatio
     }
 
     /** Watches the thread until {@link #end}, if the headers are those of a call. A forward keeps the guard's status. */
-    public static void begin(GuardChecks owner, String route, UnaryOperator<String> headers, boolean isForward) {
+    static void begin(GuardChecks owner, String route, UnaryOperator<String> headers, boolean isForward) {
         int status = isForward && find() != null ? find().guardStatus : 200;
         if (!Objects.requireNonNullElse(headers.apply("Assent-Op"), "query").equals("query")) {
             CURRENT.set(new HandlerChecks(owner, route, headers));
@@ -65,11 +67,11 @@ public final class HandlerChecks implements WriteRule, TransactionSynchronizatio
     }
 
     /** Null unless the thread is watched. */
-    public static HandlerChecks find() {
+    static HandlerChecks find() {
         return CURRENT.get();
     }
 
-    public static void end() {
+    static void end() {
         CURRENT.remove();
     }
 
@@ -143,12 +145,14 @@ public final class HandlerChecks implements WriteRule, TransactionSynchronizatio
     }
 
     /** The response is to agree with it. */
+    @Override
     public void noteStatus(int status) {
         takeWorkerResult();
         guardStatus = status;
     }
 
     /** An exception has left the handler, or has prevented its call. */
+    @Override
     public void noteException() {
         takeWorkerResult();
         guardStatus = hasLeftGuard ? guardStatus : 500;
@@ -169,6 +173,7 @@ public final class HandlerChecks implements WriteRule, TransactionSynchronizatio
      *
      * @param isBodyKnown whether the body is known to lack the word {@code FAILURE}, which would refuse the call
      */
+    @Override
     public int checkStatus(int status, boolean isBodyKnown) {
         takeWorkerResult();
         if (guardStatus == 200 || status / 100 != 2 || status == 202 || guardStatus == 500 && !isBodyKnown) {

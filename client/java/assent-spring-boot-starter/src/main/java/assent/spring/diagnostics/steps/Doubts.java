@@ -7,7 +7,7 @@ import assent.jta.diagnostics.Doubt;
 import assent.jta.diagnostics.DoubtPolicy;
 import assent.jta.diagnostics.DoubtPolicy.Refusal;
 import assent.jta.diagnostics.JtaChecks;
-import assent.spring.diagnostics.SentRequests;
+import assent.spring.diagnostics.web.SentRequests;
 import assent.spring.steps.StepMethod;
 import java.util.List;
 import java.util.function.BooleanSupplier;

@@ -1,8 +1,6 @@
 package assent.spring.diagnostics.web;
 
 import assent.jta.diagnostics.TransactionFacts;
-import assent.spring.diagnostics.GuardChecks;
-import assent.spring.diagnostics.HandlerChecks;
 import jakarta.servlet.DispatcherType;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
@@ -19,10 +17,10 @@ import org.springframework.web.servlet.config.annotation.WebMvcConfigurer;
  * does.
  */
 final class HandlerInterceptors implements WebMvcConfigurer, AsyncHandlerInterceptor, HandlerExceptionResolver, Ordered {
-    private final GuardChecks guards;
+    private final Handlers handlers;
 
-    HandlerInterceptors(GuardChecks guards) {
-        this.guards = guards;
+    HandlerInterceptors(Handlers handlers) {
+        this.handlers = handlers;
     }
 
     @Override
@@ -38,7 +36,7 @@ final class HandlerInterceptors implements WebMvcConfigurer, AsyncHandlerInterce
     @Override
     public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
         noteHandler(request, true);
-        HandlerChecks.begin(guards, String.valueOf(request.getAttribute(JoinedChecks.PATTERN)), request::getHeader,
+        handlers.beginRun(String.valueOf(request.getAttribute(JoinedChecks.PATTERN)), request::getHeader,
                 request.getDispatcherType() == DispatcherType.FORWARD);
         return true;
     }
@@ -54,24 +52,24 @@ final class HandlerInterceptors implements WebMvcConfigurer, AsyncHandlerInterce
     public ModelAndView resolveException(HttpServletRequest request, HttpServletResponse response, Object handler,
             Exception error) {
         request.setAttribute(JoinedChecks.THROWN, error);
-        Optional.ofNullable(HandlerChecks.find()).ifPresent(HandlerChecks::noteException);
+        Optional.ofNullable(handlers.findRun()).ifPresent(Handlers.Run::noteException);
         return null;
     }
 
     @Override
     public void postHandle(HttpServletRequest request, HttpServletResponse response, Object handler, ModelAndView view) {
         if (view == null) { // otherwise the status is not known yet
-            ParticipantFilter.checkStatus(response, false);
+            ParticipantFilter.checkStatus(handlers.findRun(), response, false);
         }
-        HandlerChecks.end();
+        handlers.endRun();
     }
 
     @Override
     public void afterCompletion(HttpServletRequest request, HttpServletResponse response, Object handler, Exception error) {
         if (error == null) { // an exception handler has responded, or the watch has ended
-            ParticipantFilter.checkStatus(response, false);
+            ParticipantFilter.checkStatus(handlers.findRun(), response, false);
         }
-        HandlerChecks.end();
+        handlers.endRun();
         noteHandler(request, false);
     }
 }

@@ -2,8 +2,6 @@ package assent.spring.diagnostics.web;
 
 import assent.jta.AssentPropagation;
 import assent.jta.OpenManagers;
-import assent.spring.diagnostics.SentRequests;
-import assent.spring.internal.boot.AssentProperties;
 import assent.spring.web.HttpClientPostProcessor;
 import feign.Capability;
 import feign.Client;
@@ -48,7 +46,7 @@ public class WebDiagnostics {
     static class Clients {
         @Bean
         static HttpClientPostProcessor assentSentRequests(Environment environment) {
-            List<String> services = AssentProperties.bind(environment).propagation().services();
+            List<String> services = JoinedChecks.bindList(environment, "services");
             ClientHttpRequestInterceptor interceptor = (request, body, execution) -> {
                 noteRequest(request.getMethod().name(), request.getURI().toString(), services);
                 return execution.execute(request, body);
@@ -65,7 +63,7 @@ public class WebDiagnostics {
         private final List<String> services;
 
         FeignClients(Environment environment) {
-            this.services = AssentProperties.bind(environment).propagation().services();
+            this.services = JoinedChecks.bindList(environment, "services");
         }
 
         @Override

@@ -7,7 +7,6 @@ import assent.jta.diagnostics.BranchChecks;
 import assent.jta.diagnostics.JtaChecks;
 import assent.jta.diagnostics.TransactionFacts;
 import assent.jta.internal.engine.GlobalTransaction;
-import assent.spring.internal.boot.AssentProperties;
 import assent.spring.web.RequiredPaths;
 import assent.spring.web.SpringInternals;
 import jakarta.servlet.FilterChain;
@@ -15,8 +14,11 @@ import jakarta.servlet.ServletException;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
+import java.util.List;
 import java.util.Objects;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.boot.context.properties.bind.Bindable;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -37,12 +39,16 @@ final class JoinedChecks extends OncePerRequestFilter implements Ordered {
 
     JoinedChecks(ObjectProvider<JtaChecks> checks, Environment environment) {
         this.checks = checks.getIfUnique();
-        this.required = new RequiredPaths(AssentProperties.bind(environment).propagation().required());
+        this.required = new RequiredPaths(bindList(environment, "required"));
     }
 
     @Override
     public int getOrder() {
         return HIGHEST_PRECEDENCE + 11;
+    }
+
+    static List<String> bindList(Environment environment, String name) {
+        return Binder.get(environment).bind("assent.propagation." + name, Bindable.listOf(String.class)).orElse(List.of());
     }
 
     @Override

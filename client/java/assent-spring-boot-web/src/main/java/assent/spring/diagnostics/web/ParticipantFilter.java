@@ -1,7 +1,5 @@
 package assent.spring.diagnostics.web;
 
-import assent.spring.diagnostics.GuardChecks;
-import assent.spring.diagnostics.HandlerChecks;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
 import jakarta.servlet.http.HttpServletRequest;
@@ -18,10 +16,10 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     /** The attribute of a request that has passed all filters. */
     static final String REACHED = ParticipantFilter.class.getName();
 
-    private final GuardChecks guards;
+    private final Handlers handlers;
 
-    ParticipantFilter(GuardChecks guards) {
-        this.guards = guards;
+    ParticipantFilter(Handlers handlers) {
+        this.handlers = handlers;
     }
 
     @Override
@@ -29,9 +27,9 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         return LOWEST_PRECEDENCE;
     }
 
-    static void checkStatus(HttpServletResponse response, boolean isBodyKnown) {
-        if (HandlerChecks.find() != null && !response.isCommitted()) {
-            response.setStatus(HandlerChecks.find().checkStatus(response.getStatus(), isBodyKnown));
+    static void checkStatus(Handlers.Run run, HttpServletResponse response, boolean isBodyKnown) {
+        if (run != null && !response.isCommitted()) {
+            response.setStatus(run.checkStatus(response.getStatus(), isBodyKnown));
         }
     }
 
@@ -39,14 +37,14 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
         request.setAttribute(REACHED, true);
-        HandlerChecks.begin(guards, null, request::getHeader, false);
+        handlers.beginRun(null, request::getHeader, false);
         try {
             chain.doFilter(request, response);
             if (!request.isAsyncStarted()) {
-                checkStatus(response, false);
+                checkStatus(handlers.findRun(), response, false);
             }
         } finally {
-            HandlerChecks.end();
+            handlers.endRun();
         }
     }
 }

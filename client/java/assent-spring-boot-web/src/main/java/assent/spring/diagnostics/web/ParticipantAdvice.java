@@ -1,6 +1,5 @@
 package assent.spring.diagnostics.web;
 
-import assent.spring.diagnostics.HandlerChecks;
 import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -23,9 +22,15 @@ final class ParticipantAdvice implements ResponseBodyAdvice<Object> {
     /** As in DTM, these words override a status of 200, as the body or as its result. */
     private static final Pattern RESULT_WORD = Pattern.compile("(?:^|[Rr]esult\"?\\s*[=:])\\s*\"?(?:FAILURE|ONGOING)\\b");
 
+    private final Handlers handlers;
+
+    ParticipantAdvice(Handlers handlers) {
+        this.handlers = handlers;
+    }
+
     @Override
     public boolean supports(MethodParameter result, Class<? extends HttpMessageConverter<?>> converter) {
-        return HandlerChecks.find() != null;
+        return handlers.findRun() != null;
     }
 
     @Override
@@ -33,9 +38,9 @@ final class ParticipantAdvice implements ResponseBodyAdvice<Object> {
             Class<? extends HttpMessageConverter<?>> converter, ServerHttpRequest request, ServerHttpResponse response) {
         boolean isKnown = body == null || body instanceof CharSequence || body instanceof Map || body instanceof Record;
         if (isKnown && hasResultWord(body)) {
-            HandlerChecks.find().noteStatus(200); // the body agrees with the guard
+            handlers.findRun().noteStatus(200); // the body agrees with the guard
         } else if (response instanceof ServletServerHttpResponse servlet) {
-            ParticipantFilter.checkStatus(servlet.getServletResponse(), isKnown);
+            ParticipantFilter.checkStatus(handlers.findRun(), servlet.getServletResponse(), isKnown);
         }
         return body;
     }
