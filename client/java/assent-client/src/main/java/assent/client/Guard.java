@@ -189,6 +189,24 @@ public final class Guard {
         return reportEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter(), null, 0);
     }
 
+    /** Not part of the API. {@code finish} is the last statement before the commit, and fails if the transaction has ended. */
+    public record Entry(Verdict verdict, OwnSql.Work<Void> finish) {
+    }
+
+    /** Not part of the API. Like {@link #enter}, for work that could end the transaction without an error. */
+    public static Entry enterUnfinished(Connection connection, Call call) throws SQLException {
+        GuardRows rows = new GuardRows(connection, call, null, 0);
+        Verdict verdict = reportEntry(call, rows.enterUnfinished(), null, 0);
+        return new Entry(verdict, () -> {
+            if (verdict == Verdict.RUN) {
+                rows.markFinished();
+            } else if (verdict == Verdict.EMPTY && rows.enter() != Verdict.DUPLICATE) {
+                throw new SQLException("the local transaction of " + call.branch() + " was rolled back during its work");
+            }
+            return null;
+        });
+    }
+
     /**
      * Runs the effect in a local transaction unless {@code consumer} has already handled the broker's message with these
      * headers. Its id is {@code Assent-Message-Id}, or {@code id} if another producer has sent it. Acknowledge it afterwards.

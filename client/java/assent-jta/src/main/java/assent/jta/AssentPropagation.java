@@ -114,6 +114,16 @@ public final class AssentPropagation {
         return jta.diagnostics() != Diagnostics.NONE;
     }
 
+    /** Not part of the API. Call it before a request to a service that joins. */
+    public void prepareCall() {
+        jta.framework().prepareCall();
+    }
+
+    /** Not part of the API. Whether the application's own transaction managers commit its writes. */
+    public boolean isLocal() {
+        return jta.isLocal();
+    }
+
     /** Not part of the API. Call it before a request to a service that joins, if the thread has no transaction. */
     public void checkRequest(String method, URI uri, String origin) {
         jta.diagnostics().checkRequest(isSafe(method), uri.getRawAuthority());

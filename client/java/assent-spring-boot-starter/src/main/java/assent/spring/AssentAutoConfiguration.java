@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
+import assent.jta.OpenManagers;
 import assent.spring.health.HealthConfiguration;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
@@ -79,6 +80,7 @@ public class AssentAutoConfiguration {
     }
 
     @Bean
+    @ConditionalOnProperty(name = "assent.jta", havingValue = "true", matchIfMissing = true)
     static ForeignPools assentForeignPools(ListableBeanFactory beans, Environment environment) {
         AssentProperties properties = AssentProperties.bind(environment);
         return new ForeignPools(beans, properties.isStrict(), properties.outsideDatasources());
@@ -96,9 +98,9 @@ public class AssentAutoConfiguration {
         @Override
         public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
             AssentProperties properties = AssentProperties.bind(context.getEnvironment());
-            return properties.datasourceResource() != null || !properties.propagation().services().isEmpty()
+            return properties.jta() && (properties.datasourceResource() != null || !properties.propagation().services().isEmpty()
                     || !StepConfiguration.findUrl(context.getEnvironment()).isEmpty()
-                    || !AssentProperties.bindDatabases(context.getEnvironment()).isEmpty();
+                    || !AssentProperties.bindDatabases(context.getEnvironment()).isEmpty());
         }
     }
 
@@ -106,8 +108,12 @@ public class AssentAutoConfiguration {
     record DiagnosticsSelector(Environment environment) implements ImportSelector {
         @Override
         public String[] selectImports(AnnotationMetadata metadata) {
-            return AssentProperties.bind(environment).needsDiagnostics()
-                    ? new String[] {"assent.spring.diagnostics.DiagnosticsConfiguration"} : new String[0];
+            AssentProperties properties = AssentProperties.bind(environment);
+            if (!properties.jta()) {
+                properties.checkWithoutJta(environment);
+            }
+            return properties.needsDiagnostics() ? new String[] {"assent.spring.diagnostics.DiagnosticsConfiguration"}
+                    : new String[0];
         }
     }
 
@@ -138,6 +144,20 @@ public class AssentAutoConfiguration {
         @Bean
         TransactionManagerCheck assentTransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, Environment environment) {
             return new TransactionManagerCheck(beans, jta, AssentProperties.bind(environment));
+        }
+    }
+
+    /** The application keeps its pools and transaction managers, and the engine only holds steps and requests. */
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnProperty(name = "assent.jta", havingValue = "false")
+    static class Local {
+        @Bean
+        AssentJta assentLocalEngine(AssentClient client, Environment environment) {
+            AssentProperties properties = AssentProperties.bind(environment);
+            AssentJta jta = new AssentJta(client, properties.transactionTimeout(), properties.recoveryInterval());
+            OpenManagers.remove(jta); // Hibernate must not find it
+            jta.setLocal();
+            return jta;
         }
     }
 

@@ -3,19 +3,18 @@ package assent.spring;
 import assent.jta.AssentJta;
 import assent.jta.OpenManagers;
 import assent.spring.internal.BootClasses;
+import assent.spring.internal.TransactionManagers;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.jpa.RoutedEntities;
 import assent.spring.internal.pools.GuardSupport;
 import assent.spring.internal.pools.SpringFramework;
 import java.lang.System.Logger.Level;
-import java.lang.reflect.Method;
 import java.util.Map;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
-import org.springframework.util.ReflectionUtils;
 
 /**
  * An application's own transaction manager replaces the starter's. That is correct as long as each transaction writes only to
@@ -57,11 +56,8 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         }
     }
 
-    /** The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
     private static boolean isSideManager(TransactionManager manager, DataSource primary) {
-        Method getter = ReflectionUtils.findMethod(manager.getClass(), "getDataSource");
-        return getter != null && getter.trySetAccessible()
-                && ReflectionUtils.invokeMethod(getter, manager) instanceof DataSource source
-                && source != primary && OpenManagers.findOwner(source) == null;
+        DataSource source = TransactionManagers.findDataSource(manager);
+        return source != null && source != primary && OpenManagers.findOwner(source) == null;
     }
 }

@@ -16,6 +16,10 @@ public interface Framework {
         return false;
     }
 
+    /** This thread is about to call a step or a listed service, which may begin its transaction. */
+    default void prepareCall() {
+    }
+
     /** Whether work is also refused where only its declaration could tell it from a mistake. */
     default boolean refusesAllDoubts() {
         return false;

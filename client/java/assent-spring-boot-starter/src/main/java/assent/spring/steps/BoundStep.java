@@ -26,7 +26,8 @@ final class BoundStep {
 
     /** Whether its data source is more than a pool, and so may choose a tenant's database or schema. */
     boolean mayBeRouted() {
-        return !(dataSource instanceof DescribedDataSource || dataSource instanceof AgroalDataSource);
+        return !(dataSource instanceof DescribedDataSource || dataSource instanceof AgroalDataSource
+                || dataSource.getClass().getName().equals("com.zaxxer.hikari.HikariDataSource"));
     }
 
     /**

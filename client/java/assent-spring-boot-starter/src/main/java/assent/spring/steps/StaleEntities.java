@@ -9,6 +9,7 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Set;
+import org.hibernate.LockMode;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PreUpdateEvent;
@@ -89,6 +90,9 @@ final class StaleEntities {
         }
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = StoredRows.findSession(event);
+        if (jta.isLocal() && session.getPersistenceContext().getEntry(event.getEntity()).getLockMode() == LockMode.WRITE) {
+            return; // the transaction wrote it before its first step
+        }
         if (transactions.hasCalledStep() || StepEntities.CALLER_SESSIONS.contains(session)) {
             String field = rows.findOverwrittenField(event, session, false);
             if (field != null) {

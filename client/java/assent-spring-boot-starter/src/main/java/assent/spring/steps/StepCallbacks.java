@@ -3,7 +3,6 @@ package assent.spring.steps;
 import assent.client.Call;
 import assent.client.Guard;
 import com.fasterxml.jackson.databind.JsonNode;
-import java.util.Map;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
@@ -31,17 +30,10 @@ final class StepCallbacks {
             throw new IllegalArgumentException("the step " + name + " has no " + call.op());
         }
         JsonNode payload = body.has("resultKind") ? body.path("payload") : body;
-        Map<String, StepContext> contexts = runner.settings().contexts();
         Runnable resetLocale = CallerLocale.restore(payload);
         try (StepObserver.Run run =
                 runner.observer.openCallback(step.method, step.dataSource, call, payload, body.path("result"), runner.json)) {
-            payload.path("context").properties().forEach(stored -> {
-                if (!contexts.containsKey(stored.getKey())) {
-                    throw new IllegalArgumentException("the step " + name + " has stored a value for the StepContext bean '"
-                            + stored.getKey() + "', which no longer exists");
-                }
-                contexts.get(stored.getKey()).setter().accept(stored.getValue().textValue());
-            });
+            runner.settings().restoreContexts(name, payload);
             StepScope.Database database = runner.scope.prepareDatabase(step);
             String resource = database.resource();
             if (payload.has("database") && !payload.path("database").asText().equals(resource)) {
@@ -60,7 +52,7 @@ final class StepCallbacks {
             }
         } finally {
             resetLocale.run();
-            contexts.values().forEach(context -> context.setter().accept(null));
+            runner.settings().clearContexts();
         }
     }
 
@@ -70,8 +62,8 @@ final class StepCallbacks {
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
                 : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
-        return runner.scope.runCallback(isolation, () -> {
-            Guard.Verdict verdict = StepScope.enterGuard(step, call.xid(), call.branch(), call.op());
+        return runner.scope.runCallback(step, isolation, () -> {
+            Guard.Verdict verdict = runner.scope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
             boolean lacksRow = verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY;
             if (lacksRow && !(payload.path("catalog").asText(database.catalog()).equals(database.catalog())
@@ -110,7 +102,7 @@ final class StepCallbacks {
                 TransactionSynchronizationUtils.triggerFlush();
                 checkEntities.run();
                 overwrites.requireFresh(); // the same failure within the commit is logged
-                runner.jta.runAfterFlush(overwrites::requireFresh);
+                runner.scope.runAfterFlush(overwrites::requireFresh);
                 run.end(null);
             }
             return verdict;

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.jta.internal.engine.LocalDecision;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
@@ -25,6 +26,8 @@ final class StepFilter implements Filter, Ordered {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int BODY_BYTES_MAX = 4 << 20;
     private static final int ERROR_CHARACTERS_MAX = 1000;
+    private static final String DONE = "{\"step\":\"done\"}";
+    private static final String ABSENT = "{\"step\":\"absent\"}";
 
     private final StepRunner runner;
     private final StepCallbacks callbacks;
@@ -60,7 +63,7 @@ final class StepFilter implements Filter, Ordered {
         Response response = handle(request, path.substring(prefix.length()));
         byte[] body = response.body.getBytes(StandardCharsets.UTF_8);
         ((HttpServletResponse) output).setStatus(response.status);
-        output.setContentType(response.status == 200 ? "application/json" : "text/plain;charset=UTF-8");
+        output.setContentType(response.body.startsWith("{") ? "application/json" : "text/plain;charset=UTF-8");
         output.setContentLength(body.length);
         output.getOutputStream().write(body);
     }
@@ -79,8 +82,12 @@ final class StepFilter implements Filter, Ordered {
             return new Response(425, "an earlier call of this branch is still running");
         }
         try {
+            if (name.equals(LocalDecision.CALLER)) {
+                int status = runner.callerRows.answerQuery(Call.of(request::getHeader), runner.json.parse(body));
+                return new Response(status, status == 200 ? DONE : status == 409 ? ABSENT : "its transaction is still running");
+            }
             Guard.Verdict verdict = callbacks.run(name, Call.of(request::getHeader), runner.json.parse(body));
-            return verdict.isSuccess() ? new Response(200, "{\"step\":\"done\"}")
+            return verdict.isSuccess() ? new Response(200, DONE)
                     : new Response(409, "the guard of the step " + name + " refuses the call: " + verdict);
         } catch (Throwable e) {
             LOG.log(Level.ERROR, "The " + request.getHeader("Assent-Op") + " of the step " + name + " has failed in transaction "

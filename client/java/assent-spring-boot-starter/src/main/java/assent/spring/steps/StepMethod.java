@@ -1,5 +1,6 @@
 package assent.spring.steps;
 
+import assent.jta.internal.engine.LocalDecision;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Type;
@@ -131,6 +132,7 @@ public final class StepMethod {
     }
 
     private void checkDeclaration() {
+        require(!listNames().contains(LocalDecision.CALLER), "the name " + LocalDecision.CALLER + " is reserved");
         for (String each : listNames()) {
             require(each.matches("(?!\\.+$)[A-Za-z0-9._-]{1,100}"),
                     "the name '" + each + "' must have 1 to 100 letters, digits and ._-");

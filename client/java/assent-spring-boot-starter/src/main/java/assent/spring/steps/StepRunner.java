@@ -5,25 +5,31 @@ import static org.springframework.transaction.TransactionDefinition.ISOLATION_DE
 import assent.client.AssentException;
 import assent.client.Guard;
 import assent.jta.AssentJta;
+import assent.jta.internal.JtaSupport;
 import assent.jta.internal.engine.StepTransactions;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.jpa.StepEntities;
 import assent.spring.web.ErrorResponses;
 import assent.spring.web.SpringInternals;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.lang.System.Logger.Level;
+import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
+import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 
 /** Runs a call of a step: it registers the step, and then commits the method's work with its guard row. */
-final class StepRunner {
+final class StepRunner implements SmartInitializingSingleton {
     static final String PATH = "/assent/steps/";
     private static final String EXECUTION = Execution.class.getName();
     private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
@@ -31,6 +37,7 @@ final class StepRunner {
     final AssentJta jta;
     final StepTransactions transactions;
     final StepScope scope;
+    final CallerRows callerRows;
     final StepJson json;
     final StepObserver observer;
     private final StepSettings settings;
@@ -51,7 +58,9 @@ final class StepRunner {
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
         this.observer = settings.findObserver();
-        this.scope = new StepScope(jta, transactions, settings.findManager());
+        this.callerRows = new CallerRows(this);
+        this.scope = new StepScope(jta, transactions, jta.isLocal() ? null : settings.findManager(),
+                jta.isLocal() ? new LocalTransactions(jta, settings.beans(), callerRows) : null);
         this.json = new StepJson(settings.listModules(), observer);
         transactions.setCallerCheck(PlainCalls::explain);
     }
@@ -60,12 +69,30 @@ final class StepRunner {
         return settings;
     }
 
+    /** The manager of a test's transactions. */
+    PlatformTransactionManager findManager() {
+        return jta.isLocal() ? settings.beans().getBean(PlatformTransactionManager.class) : settings.findManager();
+    }
+
+    /** On MariaDB and MySQL, a caller cannot use a table that is newer than its snapshot. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        if (jta.isLocal()) {
+            Assert.state(settings.findDefect() == null, () -> "assent.jta=false: " + settings.findDefect());
+            try {
+                scope.prepareSource(settings.findSource(""), false);
+            } catch (SQLException | RuntimeException e) {
+                JtaSupport.LOG.log(Level.DEBUG, "The table assent_branch is left to the first caller", e);
+            }
+        }
+    }
+
     /** Refuses a step that the application's other beans do not support. */
     void prepare(BoundStep step) {
         if (step.dataSource == null) {
-            settings.checkApplication(step.method);
+            step.method.require(settings.findDefect() == null, settings.findDefect());
             json.checkTypes(step.method);
-            step.dataSource = settings.findDataSource(step.method);
+            step.dataSource = settings.findDataSource(step.method, jta.isLocal());
             transactions.noteStep();
         }
     }
@@ -117,7 +144,7 @@ final class StepRunner {
             String owner = registered != null ? registered
                     : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
             transactions.enter(attempt); // now with its owner
-            if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
+            if (scope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                 throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                         + owner + " has been rolled back", null);
             }
@@ -221,7 +248,7 @@ final class StepRunner {
     private void describeCall(BoundStep step, StepTransactions.Attempt attempt, ObjectNode payload) {
         StepMethod method = step.method;
         payload.put("confirms", method.confirm != null);
-        settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
+        settings.storeContexts(payload);
         CallerLocale.store(payload);
         StepScope.Database database = scope.prepareDatabase(step);
         if (step.mayBeRouted()) {

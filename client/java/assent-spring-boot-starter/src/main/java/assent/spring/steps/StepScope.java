@@ -3,6 +3,7 @@ package assent.spring.steps;
 import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.OwnSql;
+import assent.client.internal.WaitingMessages;
 import assent.jta.AssentJta;
 import assent.jta.internal.engine.StepTransactions;
 import assent.spring.internal.BootClasses;
@@ -42,9 +43,11 @@ final class StepScope {
 
     private final AssentJta jta;
     private final StepTransactions transactions;
-    private final PlatformTransactionManager manager;
-    /** The databases that are known to have the guard's table, by resource. */
-    private final Map<String, Database> ready = new ConcurrentHashMap<>();
+    /** Exactly one of these two is null. */
+    private final PlatformTransactionManager jtaManager;
+    private final LocalTransactions local;
+    /** The databases that are known to have the guard's table, by resource or, without JTA, by data source. */
+    private final Map<Object, Database> ready = new ConcurrentHashMap<>();
 
     /** {@code resource} is the name of the pool, and {@code catalog} the server's name of the database. */
     record Database(String resource, String catalog, String identity) {
@@ -62,10 +65,11 @@ final class StepScope {
         T run() throws Throwable;
     }
 
-    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager manager) {
+    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager jtaManager, LocalTransactions local) {
         this.jta = jta;
         this.transactions = transactions;
-        this.manager = manager;
+        this.jtaManager = jtaManager;
+        this.local = local;
     }
 
     /** Returns the database to which the step's data source now leads, and creates the guard's table there. */
@@ -75,11 +79,15 @@ final class StepScope {
 
     private Database prepareDatabase(BoundStep step, boolean lacksTable) {
         try {
+            if (local != null) {
+                return prepareSource(step.dataSource, lacksTable || step.mayBeRouted());
+            }
             String resource = transactions.findResource(step.dataSource);
             step.method.require(resource != null, "its data source does not lead to a pool of assent");
             Database database = ready.get(resource);
             if (database == null || lacksTable) {
-                database = OwnSql.OTHER.run(() -> jta.runSuspended(() -> createRows(resource, step.dataSource)));
+                database = OwnSql.OTHER.run(() -> jta.runSuspended(() -> createRows(resource, step.dataSource,
+                        step.dataSource.unwrap(AgroalDataSource.class))));
                 ready.put(resource, database);
             }
             return database;
@@ -89,23 +97,34 @@ final class StepScope {
         }
     }
 
+    /** Without JTA, nothing but a new connection shows where a data source leads. */
+    Database prepareSource(DataSource source, boolean looksAgain) throws SQLException {
+        Database database = ready.get(source);
+        if (database == null || looksAgain) {
+            database = createRows("", source, source);
+            ready.put(source, database);
+        }
+        return database;
+    }
+
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
     <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Work<T> work)
             throws Throwable {
         try {
-            return run(attempt, isolation, false, work);
+            return run(step, attempt, isolation, false, work);
         } catch (MissingTable e) {
             prepareDatabase(step, true);
-            return run(attempt, isolation, false, work);
+            return run(step, attempt, isolation, false, work);
         }
     }
 
-    <T> T runCallback(int isolation, Work<T> work) throws Throwable {
-        return run(null, isolation, true, work);
+    <T> T runCallback(BoundStep step, int isolation, Work<T> work) throws Throwable {
+        return run(step, null, isolation, true, work);
     }
 
-    private <T> T run(StepTransactions.Attempt attempt, int isolation, boolean isCallback, Work<T> work)
+    private <T> T run(BoundStep step, StepTransactions.Attempt attempt, int isolation, boolean isCallback, Work<T> work)
             throws Throwable {
+        PlatformTransactionManager manager = local == null ? jtaManager : local.findManager(step.dataSource);
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
@@ -117,19 +136,23 @@ final class StepScope {
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
+        WaitingMessages.Running waiting = local == null ? null : WaitingMessages.swapCall(null);
         try {
             TransactionStatus status = isCallback ? PlainCalls.skip(() -> manager.getTransaction(definition))
                     : manager.getTransaction(definition);
             List<Runnable> copies = new ArrayList<>();
             T result;
             try {
+                if (local != null) {
+                    local.beginStep();
+                }
                 transactions.enter(attempt);
                 if (returned != null) {
                     jta.putResource(StepEntities.Returned.class, new StepEntities.Returned(new HashMap<>(), returned, copies));
                 }
                 result = work.run();
             } catch (Throwable e) {
-                rollBack(status, e);
+                rollBack(manager, status, e);
                 throw e;
             }
             Transaction own = jta.getTransaction();
@@ -145,17 +168,47 @@ final class StepScope {
             return result;
         } finally {
             CurrentStep.CURRENT.set(enclosing);
+            if (local != null) {
+                WaitingMessages.swapCall(waiting);
+            }
             views.forEach(TransactionSynchronizationManager::bindResource);
         }
     }
 
-    /** Writes the guard row, as the first work of {@link #run}. The name of a step's branch is random, so it needs no scope. */
-    static Guard.Verdict enterGuard(BoundStep step, String xid, String branch, String op) {
-        Call call = Call.of(Map.of("Assent-Xid", xid, "Assent-Branch", branch, "Assent-Op", op)::get);
+    /** Runs the check within the commit of the thread's step or callback, after its listeners and the last flush. */
+    void runAfterFlush(Runnable check) {
+        if (local == null) {
+            jta.runAfterFlush(check);
+        } else {
+            local.runAfterFlush(check);
+        }
+    }
+
+    /** The name of a step's branch is random, so its guard row needs no scope. */
+    Call describeCall(String xid, String branch, String op) {
+        return Call.of(Map.of("Assent-Namespace", jta.client().namespace(), "Assent-Xid", xid, "Assent-Branch", branch,
+                "Assent-Op", op)::get);
+    }
+
+    /** Writes the guard row, as the first work of {@link #run}. Only a pool of assent notices if its transaction ends early. */
+    Guard.Verdict enterGuard(BoundStep step, String xid, String branch, String op) {
+        Call call = describeCall(xid, branch, op);
         Connection connection = DataSourceUtils.getConnection(step.dataSource);
         try {
             connection.getMetaData(); // a lazy proxy reports auto-commit until it has its connection
-            return Guard.enter(connection, call);
+            if (local == null) {
+                return Guard.enter(connection, call);
+            }
+            Guard.Entry entry = Guard.enterUnfinished(connection, call);
+            WaitingMessages.swapCall(new WaitingMessages.Running(call, connection));
+            local.runAfterFlush(() -> {
+                try {
+                    entry.finish().run();
+                } catch (SQLException e) {
+                    throw translate(e);
+                }
+            });
+            return entry.verdict();
         } catch (SQLException e) {
             throw translate(e);
         } finally {
@@ -185,7 +238,7 @@ final class StepScope {
         }
     }
 
-    private static DataAccessException translate(SQLException e) {
+    static DataAccessException translate(SQLException e) {
         return Objects.requireNonNullElseGet(TRANSLATOR.translate("the guard", null, e),
                 () -> new UncategorizedSQLException("the guard", null, e));
     }
@@ -195,7 +248,7 @@ final class StepScope {
     }
 
     /** A rollback fails only if the application has ended the transaction by itself, and so may have committed work. */
-    private void rollBack(TransactionStatus status, Throwable cause) {
+    private static void rollBack(PlatformTransactionManager manager, TransactionStatus status, Throwable cause) {
         try {
             manager.rollback(status);
         } catch (RuntimeException e) {
@@ -205,17 +258,22 @@ final class StepScope {
     }
 
     /** The identity is that of the pool itself, because a data source around it may choose a tenant's schema. */
-    private Database createRows(String resource, DataSource source) throws SQLException {
-        DataSource pool = source.unwrap(AgroalDataSource.class);
+    private Database createRows(String resource, DataSource source, DataSource pool) throws SQLException {
         createMissingTable(source);
-        createMissingTable(pool);
+        if (pool != source) {
+            createMissingTable(pool);
+        }
         try (Connection connection = pool.getConnection()) {
-            return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
+            Database database = new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
+            if (!connection.getAutoCommit()) {
+                connection.commit();
+            }
+            return database;
         }
     }
 
     /** docs/reference/steps.md specifies the row. */
-    private static String findOrCreateIdentity(Connection connection) throws SQLException {
+    static String findOrCreateIdentity(Connection connection) throws SQLException {
         try (Statement statement = connection.createStatement()) {
             for (int attempt = 0;; attempt++) {
                 ResultSet row = statement.executeQuery(

@@ -2,14 +2,18 @@ package assent.spring.steps;
 
 import assent.jta.OpenManagers;
 import assent.spring.web.PropagationConfiguration.Propagation;
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.Module;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.core.env.Environment;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
@@ -53,6 +57,24 @@ final class StepSettings {
         return contexts.obtain();
     }
 
+    void storeContexts(ObjectNode payload) {
+        contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
+    }
+
+    void restoreContexts(String step, JsonNode payload) {
+        payload.path("context").properties().forEach(stored -> {
+            if (!contexts().containsKey(stored.getKey())) {
+                throw new IllegalArgumentException("the step " + step + " has stored a value for the StepContext bean '"
+                        + stored.getKey() + "', which no longer exists");
+            }
+            contexts().get(stored.getKey()).setter().accept(stored.getValue().textValue());
+        });
+    }
+
+    void clearContexts() {
+        contexts().values().forEach(context -> context.setter().accept(null));
+    }
+
     StepObserver findObserver() {
         return beans.getBeanProvider(StepObserver.class).getIfUnique(() -> StepObserver.NONE);
     }
@@ -69,24 +91,47 @@ final class StepSettings {
                 + "bean, or add a @Primary bean new AssentTransactionManager(jta)");
     }
 
-    void checkApplication(StepMethod step) {
-        step.require(beans.containsBean(StepConfiguration.FILTER) || hasBean(StepTester.class)
-                || StepConfiguration.bind(environment).servedElsewhere(), "this is no servlet application, so it cannot serve "
-                + "the callbacks. Add spring-boot-starter-web, or set assent.steps.served-elsewhere=true if other instances do");
-        step.require(!contexts().isEmpty() || !ClassUtils.isPresent(TENANT_RESOLVER, null)
-                || !hasBean(ClassUtils.resolveClassName(TENANT_RESOLVER, null)),
-                "Hibernate has tenants, but the callbacks would run without one. Declare the tenant as a StepContext bean");
+    /** Why the application can serve no callback or query, or null. */
+    String findDefect() {
+        if (!beans.containsBean(StepConfiguration.FILTER) && !hasBean(StepTester.class)
+                && !StepConfiguration.bind(environment).servedElsewhere()) {
+            return "this is no servlet application, so it cannot serve the callbacks. Add spring-boot-starter-web, or set "
+                    + "assent.steps.served-elsewhere=true if other instances do";
+        }
+        return contexts().isEmpty() && ClassUtils.isPresent(TENANT_RESOLVER, null)
+                && hasBean(ClassUtils.resolveClassName(TENANT_RESOLVER, null))
+                ? "Hibernate has tenants, but the callbacks would run without one. Declare the tenant as a StepContext bean"
+                : null;
     }
 
-    DataSource findDataSource(StepMethod step) {
+    DataSource findDataSource(StepMethod step, boolean isLocal) {
         DataSource source = step.dataSource.isEmpty() ? beans.getBeanProvider(DataSource.class).getIfUnique()
                 : beans.containsBean(step.dataSource) ? beans.getBean(step.dataSource, DataSource.class) : null;
         step.require(source != null, step.dataSource.isEmpty() ? "its guard rows need a database. Set spring.datasource.url, or "
                 + "name one of several DataSource beans in the annotation's dataSource"
                 : "there is no DataSource bean '" + step.dataSource + "'");
+        if (isLocal) {
+            return unwrap(source);
+        }
         step.require(OpenManagers.findOwner(source) != null || isRouter(source), "its DataSource bean is no pool of assent. "
                 + "Remove the bean and set spring.datasource.url, or create it with AssentJta.optionalDataSource()");
         return source;
+    }
+
+    /** The name of its bean, or empty. */
+    String findName(DataSource source) {
+        return Stream.of(beans.getBeanNamesForType(DataSource.class, false, false))
+                .filter(name -> findSource(name) == source).findFirst().orElse("");
+    }
+
+    /** The primary one if there is no such bean. */
+    DataSource findSource(String name) {
+        return unwrap(beans.containsBean(name) ? beans.getBean(name, DataSource.class) : beans.getBean(DataSource.class));
+    }
+
+    /** As Spring's transaction managers do. */
+    private static DataSource unwrap(DataSource source) {
+        return source instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : source;
     }
 
     private boolean hasBean(Class<?> type) {

@@ -98,7 +98,7 @@ public final class StepTester {
     }
 
     private TransactionTemplate createTemplate(int propagation) {
-        TransactionTemplate template = new TransactionTemplate(runner.settings().findManager());
+        TransactionTemplate template = new TransactionTemplate(runner.findManager());
         template.setPropagationBehavior(propagation);
         return template;
     }

@@ -76,7 +76,9 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         if (uri.getScheme() == null || uri.getRawAuthority() == null || !mayJoin()
                 || services.stream().noneMatch((formatOrigin(uri) + uri.getPath() + "/")::startsWith)) {
             return false;
-        } else if (!propagation.hasTransaction()) {
+        }
+        propagation.prepareCall();
+        if (!propagation.hasTransaction()) {
             propagation.checkRequest(method, uri, formatOrigin(uri));
         }
         return propagation.hasTransaction();

@@ -27,13 +27,14 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
     private final AssentPropagation propagation;
+    /** Null if only the request's steps take part, so that Spring's transactions stay as they are. */
     private final SpringInternals.Hooks hooks;
     private final RequiredPaths required;
     private final AtomicBoolean hasRefused = new AtomicBoolean();
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
         this.propagation = propagation;
-        this.hooks = propagation == null ? null : SpringInternals.Hooks.resolve();
+        this.hooks = propagation == null || propagation.isLocal() ? null : SpringInternals.Hooks.resolve();
         this.required = required;
     }
 
@@ -109,7 +110,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,
             FilterChain chain) throws ServletException, IOException, JoinException {
-        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks)) {
+        try (JoinedSynchronizations synchronizations = hooks == null ? null : new JoinedSynchronizations(joined, hooks)) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, response, joined), response);
             response.conclude(synchronizations);

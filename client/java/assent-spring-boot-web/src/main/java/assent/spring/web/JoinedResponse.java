@@ -92,13 +92,22 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     void conclude(JoinedSynchronizations synchronizations) throws JoinException {
         int status = getStatus();
         if (status / 100 == 2 || status == SC_NOT_MODIFIED) {
-            synchronizations.vote();
+            vote(synchronizations);
         } else if (status == SC_UNAUTHORIZED) {
             joined.decline();
-        } else if (status == SC_NOT_FOUND && !synchronizations.hasCommitHook()) {
+        } else if (status == SC_NOT_FOUND && (synchronizations == null || !synchronizations.hasCommitHook())) {
             joined.reportAbsence();
         } else if (AssentPropagation.isRedirect(status)) {
             concludeRedirect(status, synchronizations);
+        }
+    }
+
+    /** {@code synchronizations} is null without JTA. */
+    private void vote(JoinedSynchronizations synchronizations) throws JoinException {
+        if (synchronizations == null) {
+            joined.vote();
+        } else {
+            synchronizations.vote();
         }
     }
 
@@ -108,7 +117,7 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
                 || status >= SC_TEMPORARY_REDIRECT && !AssentPropagation.isSafe(request.getMethod()) && namesOwnPath();
         boolean hasWork = joined.hasWork();
         if (hasWork && status == SC_SEE_OTHER && !mayBeLogin) {
-            synchronizations.vote();
+            vote(synchronizations);
             if (joined.writtenTables() == null && joined.outsideWrite() == null) { // the next request would not see its writes
                 permit("GET", joined.proveVote());
             }

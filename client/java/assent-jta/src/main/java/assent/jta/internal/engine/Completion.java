@@ -449,7 +449,7 @@ public final class Completion {
         }
         begun = true;
         return client.post("/transaction/begin",
-                Map.of("xid", xid, "mode", "XA", "timeoutMs", timeoutMs, "branches", plans), null);
+                Map.of("xid", xid, "mode", jta.isLocal() ? "TCC" : "XA", "timeoutMs", timeoutMs, "branches", plans), null);
     }
 
     /** The cluster must know the branches before any is prepared. */

@@ -52,6 +52,8 @@ public final class GlobalTransaction implements Transaction {
     public volatile boolean hasCalledStep;
     /** The same for any step, and any request that may have changed data. */
     public volatile boolean hasCalledOthers;
+    /** How many of those there have been. */
+    public int callCount;
     /** The checksums of the tables in which its callers and other requests have uncommitted writes. */
     public final Set<String> hiddenWrites = new HashSet<>();
     /** Those with which its own requests have voted, and after its vote also its branches. */
@@ -157,6 +159,7 @@ public final class GlobalTransaction implements Transaction {
     /** A step or a request is called while it is the thread's transaction. */
     public void markCall(Savepoints.Crossing kind) {
         hasCalledOthers = true;
+        callCount++;
         hasCalledStep |= kind == Savepoints.Crossing.STEP;
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
@@ -362,7 +365,7 @@ public final class GlobalTransaction implements Transaction {
     }
 
     /** Returns false if the timeout came first. */
-    private synchronized boolean stopTimer() {
+    synchronized boolean stopTimer() {
         timerStopped = true;
         timer.cancel(false);
         return !expired;
@@ -381,7 +384,7 @@ public final class GlobalTransaction implements Transaction {
         return stopTimer();
     }
 
-    private void recordEnd(Outcome outcome) {
+    void recordEnd(Outcome outcome) {
         stopTimer();
         rolledBack = outcome != Outcome.COMMITTED && outcome != Outcome.VOTED && outcome != Outcome.UNKNOWN;
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);

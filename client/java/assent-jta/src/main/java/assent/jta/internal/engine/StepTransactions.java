@@ -57,6 +57,10 @@ public final class StepTransactions {
         return keys.stream().map(key -> Hmac.compute(key, text)).toList();
     }
 
+    public void delegate(LocalDecision decision, String queryUrl, JsonNode payload) {
+        decision.delegate(queryUrl, deriveKeys(LocalDecision.CALLER, decision.branch).get(0), payload);
+    }
+
     /** The resource name of the pool to which {@code source} now leads, or null if that is not one of this manager. */
     public String findResource(DataSource source) throws SQLException {
         return source.isWrapperFor(PoolDataSource.class) && source.unwrap(jta.getClass()) == jta
@@ -70,6 +74,7 @@ public final class StepTransactions {
 
     /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
     public Attempt begin(String step) {
+        jta.framework().prepareCall();
         GlobalTransaction transaction = jta.callingTransaction();
         if (transaction != null && transaction.delegate.getRollbackOnly()) {
             throw transaction.refuseWork("the step " + step + " does not run");
@@ -85,6 +90,7 @@ public final class StepTransactions {
 
     /** The steps of the thread's transaction send their requests to {@code cluster}, and no other service takes part. */
     public void simulate(Cluster cluster) {
+        jta.framework().prepareCall();
         jta.activeTransaction().completion.simulate(cluster);
     }
 

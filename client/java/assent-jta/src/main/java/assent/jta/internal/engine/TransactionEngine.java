@@ -78,6 +78,7 @@ public abstract class TransactionEngine
     private volatile Diagnostics diagnostics = Diagnostics.NONE;
     private volatile Supplier<String> callerCheck = () -> null;
     private volatile boolean hasSteps;
+    private volatile boolean isLocal;
 
     protected TransactionEngine(AssentClient client, Duration defaultTimeout, Duration recoveryInterval) {
         if (defaultTimeout.toMillis() <= 0 || recoveryInterval.toMillis() <= 0) {
@@ -487,6 +488,15 @@ public abstract class TransactionEngine
         hasSteps = true;
     }
 
+    /** Leaves the databases to the application's own transaction managers; see {@link LocalDecision}. */
+    public void setLocal() {
+        isLocal = true;
+    }
+
+    public boolean isLocal() {
+        return isLocal;
+    }
+
     /** Whether the application has steps, and no resource that could be prepared. */
     public boolean hasOnlySteps() {
         return hasSteps && resources.values().stream().allMatch(Resource::seemsUnregistered);
@@ -515,6 +525,9 @@ public abstract class TransactionEngine
     }
 
     public Resource addResource(String name, boolean optional, Resource.Connector connector) {
+        if (isLocal) {
+            throw new IllegalStateException("assent.jta=false excludes XA and AT branches, such as those of " + name);
+        }
         Resource resource = new Resource(client, name, connector, optional);
         if (resources.putIfAbsent(name, resource) != null) {
             throw new IllegalArgumentException("the resource " + name + " has a pool already");

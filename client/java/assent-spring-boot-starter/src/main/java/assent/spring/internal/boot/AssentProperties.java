@@ -4,6 +4,7 @@ import assent.client.internal.Strictness;
 import assent.jta.AssentPropagation;
 import assent.jta.DoubtfulWork;
 import assent.spring.internal.outbox.OutboxJson;
+import assent.spring.steps.StepConfiguration;
 import assent.spring.steps.StepConfiguration.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
@@ -29,6 +30,9 @@ import org.springframework.core.env.Environment;
 import org.springframework.core.env.MutablePropertySources;
 import org.springframework.core.env.PropertySource;
 import org.springframework.core.env.SystemEnvironmentPropertySource;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
 
 /** The properties {@code assent.*}; docs/reference/java.md describes them. */
 public record AssentProperties(
@@ -38,6 +42,7 @@ public record AssentProperties(
         String token,
         String tokenFile,
         String caFile,
+        @DefaultValue("true") boolean jta,
         @DefaultValue("30s") Duration requestTimeout,
         @DefaultValue("60s") Duration transactionTimeout,
         @DefaultValue("10s") Duration recoveryInterval,
@@ -85,6 +90,19 @@ public record AssentProperties(
                 || propagation.unseenWrites() == AssentPropagation.UnseenWritePolicy.REFUSE || outboxUnlocked == Unlocked.FAIL;
     }
 
+    /** Throws unless the other settings fit {@code assent.jta=false}. */
+    public void checkWithoutJta(Environment environment) {
+        Assert.state(datasourceResource == null && bindDatabases(environment).isEmpty(), "assent.jta=false excludes XA and AT "
+                + "branches: remove assent.datasource-resource and assent.datasources");
+        Assert.state(!needsDiagnostics(), "assent.jta=false excludes the diagnostics, which watch connections: remove the "
+                + "setting that asks for them, such as assent.strict=all or assent.refused");
+        Assert.state(propagation.services().isEmpty() || !StepConfiguration.findUrl(environment).isEmpty(), "assent.steps.url: "
+                + "with assent.jta=false the cluster may ask a caller whether it has committed, so set it to the URL at which "
+                + "the cluster reaches any of its instances, such as https://shop:8443");
+        Assert.state(ClassUtils.hasMethod(TransactionSynchronization.class, "savepoint", Object.class),
+                "assent.jta=false needs Spring Boot 3.4 or later");
+    }
+
     /** The values of {@code assent.outbox-unlocked}. The first two check nothing. */
     public enum Unlocked { WARN, ALLOW, FAIL }
 
@@ -101,6 +119,7 @@ public record AssentProperties(
 
     /** A misspelt property is an error, except among environment variables, which assentctl shares. */
     public static AssentProperties bind(Environment environment) {
+        Assert.isTrue(environment.getProperty("assent.jta", "true").matches("(?i)true|false"), "assent.jta: use true or false");
         return Binder.get(environment).bindOrCreate("assent", Bindable.of(AssentProperties.class),
                 new NoUnboundElementsBindHandler(BindHandler.DEFAULT, new UnboundElementsSourceFilter()));
     }
