@@ -93,6 +93,8 @@ def build_class_path(cache, folder, boot, project):
                         f"-Dboot.version={boot}", *profiles, f"-Dmdep.outputFile={home}/classpath"], check=True)
         (home / "resolved").write_text(poms)
     jars, sources = (home / "classpath").read_text(), sorted(project.glob("src/**/*.java"))
+    if not is_at_least(boot, "3.4"):  # which assent.jta=false needs
+        sources = [source for source in sources if source.parent.name != "caller"]
     if not is_current(home / "compiled", digest(*sources) + digest_library()):
         shutil.rmtree(home / "classes", ignore_errors=True)
         subprocess.run(["javac", *(f"-J{option}" for option in QUICK_START), "-proc:none", "-parameters", "-encoding", "UTF-8",
@@ -196,7 +198,7 @@ def run_bench(build, cache, folder, arguments):
         servers.start_databases()
         servers.start_cluster(3)
         run_comparisons(servers, path, old_jars, describe(servers), float(arguments[0]) if arguments else 20,
-                        arguments[1:] or ["costs", "rates"])
+                        arguments[1:] or ["costs", "rates", "callers"])
 
 
 def run_block(text, project, environment):

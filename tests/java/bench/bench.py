@@ -4,7 +4,7 @@ import io
 import re
 import subprocess
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from servers import KEY, Servers
@@ -13,14 +13,16 @@ OLD_COMMIT, OLD_VERSION = "48c24405", "0.3.0"
 ROUNDS, THREADS = 10, 16
 # On two cores, the JIT compilers compete with the load and take minutes.  A warm-up ends when they are nearly idle.
 WARM_UP_FACTOR_MAX, WARM_UP_ROUND_S, IDLE_SHARE = 8, 5, 0.1
+Comparison = tuple[str, tuple[str, str], tuple[str, str], float | None]
 # The title, the worker and load to measure, those to compare with, and the least ratio of their rates that is wanted.
-COMPARISONS = [
+COMPARISONS: list[Comparison] = [
     ("TCC with two services' tries: steps / by hand", ("orders", "tcc-steps"), ("orders", "tcc-by-hand"), 0.85),
     ("one hot row: saga steps / joined XA", ("orders", "hot-steps"), ("orders", "hot-xa"), None),
     ("guarded call on HikariCP: now / 0.3", ("new", "guard-hikari"), ("old", "guard-hikari"), 0.9),
     ("guarded call on assent's pool: now / 0.3", ("new", "guard-pool"), ("old", "guard-pool"), 0.9),
     ("XA transfer: now / 0.3", ("new", "xa"), ("old", "xa"), 0.9),
 ]
+CALLERS = [("an order with two steps: assent.jta=false / XA", ("callers", "order-local"), ("callers", "order-xa"), 1.0)]
 # The title and load of each row of ordinary work, which must cost no more than with version 0.3.
 COSTS = [
     ("JPA loads 100 entities and changes one", "entities"),
@@ -67,8 +69,8 @@ def take_turns(workers: Workers, sides: list[tuple[str, str]], seconds: float, t
     return [[sum(column) for column in zip(*rounds)] for rounds in results.values()]
 
 
-def compare_rates(workers: Workers, seconds: float) -> None:
-    for title, measured, other, wanted in COMPARISONS:
+def compare_rates(workers: Workers, seconds: float, comparisons: Sequence[Comparison]) -> None:
+    for title, measured, other, wanted in comparisons:
         print(title, flush=True)
         rates = []
         for (worker, load), figures in zip([measured, other], take_turns(workers, [measured, other], seconds, THREADS)):
@@ -121,6 +123,11 @@ def run_comparisons(servers: Servers, path: str, old_jars: list[str], environmen
     if "rates" in parts:
         with start_workers(servers, environment, ("orders", remove_jpa(new), "orders"), ("new", remove_jpa(new), "library"),
                            ("old", remove_jpa(old), "library")) as workers:
-            compare_rates(workers, seconds)
+            compare_rates(workers, seconds, COMPARISONS)
+    if "callers" in parts:
+        with start_workers(servers, environment, ("no starter", new, "plain"), ("jta=false", new, "local")) as workers:
+            compare_costs(workers, seconds)
+        with start_workers(servers, environment, ("callers", remove_jpa(new), "callers")) as workers:
+            compare_rates(workers, seconds, CALLERS)
     total = "select sum(balance) from account"
     assert int(servers.psql(total)) + int(servers.mariadb.execute(f"use bank; {total}")) == 0, "the balances do not add up"

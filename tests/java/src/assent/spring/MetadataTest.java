@@ -44,7 +44,7 @@ class MetadataTest {
             if (components[i].getType().isRecord()) {
                 describe(name + ".", components[i].getType(), properties);
             } else if (components[i].getType() == boolean.class) {
-                properties.put(name, "java.lang.Boolean = false");
+                properties.put(name, "java.lang.Boolean = " + (value == null ? "false" : value.value()[0]));
             } else {
                 properties.put(name, components[i].getGenericType().getTypeName().replace(" ", "") + " = "
                         + (value == null ? "" : String.join(",", value.value())));

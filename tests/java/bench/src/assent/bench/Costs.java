@@ -18,7 +18,7 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** Ordinary work on one database, which uses no feature of assent. It runs without the starter, and with its JTA manager. */
+/** Ordinary work on one database, which uses no feature of assent. It runs without the starter, and with it in each mode. */
 final class Costs {
     /** The CPU time of the threads that run the work, in nanoseconds. */
     static final LongAdder THREAD_CPU = new LongAdder();
@@ -40,12 +40,17 @@ final class Costs {
     private Costs() {
     }
 
-    static Map<String, Worker.Load> createLoads(boolean hasStarter) {
+    static Map<String, Worker.Load> createLoads(String mode) {
         String url = Worker.POSTGRESQL + "&options=-c%20synchronous_commit=off";
-        ApplicationContext context = Worker.describeApplication().web(WebApplicationType.NONE).properties(hasStarter
-                ? new String[] {"assent.datasources.bank-a.url=" + url}
-                : new String[] {"spring.datasource.url=" + url,
-                    "spring.autoconfigure.exclude=assent.spring.AssentAutoConfiguration"}).run();
+        String[] properties = switch (mode) {
+            case "starter" -> new String[] {"assent.datasources.bank-a.url=" + url};
+            case "local" -> new String[] {"spring.datasource.url=" + url, "assent.jta=false",
+                "assent.steps.url=http://127.0.0.1:1", "assent.steps.served-elsewhere=true",
+                "assent.propagation.key=" + "k".repeat(32)};
+            default -> new String[] {"spring.datasource.url=" + url,
+                "spring.autoconfigure.exclude=assent.spring.AssentAutoConfiguration"};
+        };
+        ApplicationContext context = Worker.describeApplication().web(WebApplicationType.NONE).properties(properties).run();
         EntityManager entities =
                 SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
         JdbcTemplate sql = context.getBean(JdbcTemplate.class);

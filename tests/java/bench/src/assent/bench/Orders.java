@@ -115,6 +115,13 @@ final class Orders {
                     .retrieve().toBodilessEntity();
         }
 
+        void order(int account) {
+            context.getBean("transactionTemplate", TransactionTemplate.class).executeWithoutResult(status -> {
+                context.getBean("jdbcTemplate", JdbcTemplate.class).update("insert into orders default values");
+                transfer("/add", account, account + 100);
+            });
+        }
+
         /** Moves 1 between two accounts with two requests. */
         void transfer(String path, int from, int to) {
             context.getBean("transactionTemplate", TransactionTemplate.class).executeWithoutResult(status -> {
@@ -138,6 +145,17 @@ final class Orders {
                 "tcc-by-hand", thread -> transferByHand(client, manual, thread, thread + 100),
                 "hot-steps", thread -> steps.transfer("/add", HOT_ROW, thread),
                 "hot-xa", thread -> joined.transfer("/add", HOT_ROW, thread));
+    }
+
+    /** An order row and two steps. The row is an XA branch, or its commit decides. */
+    static Map<String, Worker.Load> createCallerLoads() throws IOException {
+        String[] joining = {"assent.propagation.join=true", "assent.propagation.services=http://127.0.0.1:${server.port}",
+            "assent.propagation.key=" + "k".repeat(32), "assent.steps.url=http://127.0.0.1:${server.port}",
+            "spring.datasource.hikari.maximum-pool-size=40"};
+        Service local = start(Steps.class, findFreePort(), "assent.jta=false", joining);
+        Service xa = start(Steps.class, findFreePort(), "assent.datasource-resource=bank-a", joining);
+        local.context.getBean(JdbcTemplate.class).execute("create table orders (id serial primary key)");
+        return Map.of("order-local", thread -> local.order(thread), "order-xa", thread -> xa.order(thread));
     }
 
     private static void transferByHand(AssentClient client, Service service, int from, int to) {

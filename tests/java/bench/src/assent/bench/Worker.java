@@ -29,7 +29,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 /**
  * Runs the loads that bench.py names. Each line of input is "LOAD SECONDS THREADS", and each line of output has the operations,
  * nanoseconds, CPU nanoseconds, requests to the cluster, round trips to the databases, CPU nanoseconds of {@link Costs} and
- * milliseconds of compilation. Unless its argument is "orders", it uses only what version 0.3 has.
+ * milliseconds of compilation. With the arguments "library" and "starter", it uses only what version 0.3 has.
  */
 final class Worker {
     static final String POSTGRESQL = describe("TEST_POSTGRESQL");
@@ -60,7 +60,8 @@ final class Worker {
             Map<String, Load> loads = switch (args[0]) {
                 case "library" -> createLibraryLoads();
                 case "orders" -> Orders.createLoads();
-                default -> Costs.createLoads(args[0].equals("starter"));
+                case "callers" -> Orders.createCallerLoads();
+                default -> Costs.createLoads(args[0]);
             };
             ExecutorService threads = Executors.newCachedThreadPool();
             BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));

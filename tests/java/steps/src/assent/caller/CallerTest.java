@@ -1,0 +1,537 @@
+package assent.caller;
+
+import static assent.caller.Store.NOTHING;
+import static assent.caller.Store.store;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
+
+import assent.client.AssentClient;
+import assent.client.AssentException;
+import assent.client.OutcomeUnknownException;
+import assent.jta.AssentJta;
+import assent.spring.Outbox;
+import assent.spring.steps.StepTester;
+import com.sun.net.httpserver.HttpServer;
+import com.zaxxer.hikari.HikariDataSource;
+import java.io.IOException;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.postgresql.xa.PGXADataSource;
+import org.springframework.dao.DataAccessException;
+import org.springframework.dao.DuplicateKeyException;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** With {@code assent.jta=false}, an order row exists exactly if its transaction has committed and its steps stand. */
+class CallerTest {
+    private static final AssentClient CLIENT = AssentClient.builder(Instance.NODE).build();
+    private static final List<Instance> SHOPS = new ArrayList<>();
+    private static Instance withJta;
+    private static int id;
+
+    private String xid;
+
+    @Retention(RetentionPolicy.RUNTIME)
+    @ParameterizedTest(name = "{0}", autoCloseArguments = false)
+    @MethodSource("listShops")
+    @interface InEachShop {
+    }
+
+    static List<Instance> listShops() {
+        return SHOPS;
+    }
+
+    @BeforeAll
+    static void start() throws IOException {
+        SHOPS.addAll(List.of(new Instance(true, true), new Instance(false, true), new Instance(true, false),
+                new Instance(false, false)));
+        withJta = new Instance(false, false);
+        String services = "assent.propagation.services="
+                + Stream.concat(SHOPS.stream(), Stream.of(withJta)).map(each -> each.url).collect(Collectors.joining(","));
+        SHOPS.forEach(shop -> shop.start(services));
+        withJta.start(services, "assent.jta=true", "assent.datasource-resource=bank-b");
+    }
+
+    @AfterAll
+    static void stop() {
+        SHOPS.forEach(Instance::close);
+        withJta.close();
+    }
+
+    @BeforeEach
+    void openCredit() {
+        id++;
+        SHOPS.subList(0, 2).forEach(shop -> shop.sql.update("insert into credit values (?, 0)", id));
+        SHOPS.forEach(Instance::reset);
+    }
+
+    @AfterEach
+    void requireCleanThread() {
+        SHOPS.forEach(shop -> assertNull(shop.findXid()));
+        assertTrue(TransactionSynchronizationManager.getResourceMap().isEmpty());
+    }
+
+    /** A service on the other kind of database. */
+    private static Instance findOther(Instance shop) {
+        return SHOPS.get(SHOPS.indexOf(shop) ^ 1);
+    }
+
+    private static void await(BooleanSupplier condition) {
+        for (long start = System.nanoTime(); !condition.getAsBoolean(); LockSupport.parkNanos(20_000_000)) {
+            assertTrue(System.nanoTime() - start < 120_000_000_000L, "not within two minutes");
+        }
+    }
+
+    private static void requireCause(String text, Executable work) {
+        Throwable error = assertThrows(RuntimeException.class, work);
+        assertTrue(Stream.iterate(error, each -> each != null, Throwable::getCause)
+                .anyMatch(each -> String.valueOf(each.getMessage()).contains(text)), error::toString);
+    }
+
+    private static void runBeforeCommit(Runnable work) {
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCommit(boolean readOnly) {
+                work.run();
+            }
+        });
+    }
+
+    private static Connection findConnection(Instance shop) {
+        return DataSourceUtils.getConnection(shop.sql.getDataSource());
+    }
+
+    private static void ignoreError(Instance shop) {
+        assertThrows(DataAccessException.class, () -> shop.sql.execute("select * from missing"));
+    }
+
+    /** The work of most tests: a row and a step. */
+    private void order(Instance shop) {
+        shop.insertOrder(id);
+        shop.steps.credit(id, NOTHING);
+        xid = shop.findXid();
+    }
+
+    /** {@code fault} runs between the delegation and the local commit. */
+    private void orderWithFault(Instance shop, Executable fault) {
+        Thread thread = Thread.currentThread();
+        TransactionExecutionListener listener = new TransactionExecutionListener() {
+            @Override
+            public void beforeCommit(TransactionExecution status) {
+                if (Thread.currentThread() == thread && shop.toCluster.requests.contains("delegate 200")) {
+                    assertDoesNotThrow(fault);
+                }
+            }
+        };
+        List<TransactionExecutionListener> usual = List.copyOf(shop.manager.getTransactionExecutionListeners());
+        shop.manager.setTransactionExecutionListeners(Stream.concat(usual.stream(), Stream.of(listener)).toList());
+        try {
+            shop.run(status -> order(shop));
+        } finally {
+            shop.manager.setTransactionExecutionListeners(usual);
+        }
+    }
+
+    private void requireOutcome(Instance shop, boolean committed) {
+        await(() -> CLIENT.status(xid).hasEnded());
+        assertEquals(List.of(committed ? "COMMITTED" : "ROLLED_BACK", "", committed, committed ? 1 : 0),
+                List.of(CLIENT.status(xid).status(), CLIENT.status(xid).outcome(), shop.hasOrder(id), shop.readCredit(id)));
+    }
+
+    @InEachShop
+    void theApplicationKeepsItsPoolAndManager(Instance shop) {
+        assertSame(HikariDataSource.class, shop.sql.getDataSource().getClass());
+        assertSame(shop.hasJpa ? JpaTransactionManager.class : JdbcTransactionManager.class, shop.manager.getClass());
+        shop.run(status -> {
+            shop.insertOrder(id);
+            assertEquals("HikariProxyConnection", findConnection(shop).getClass().getSimpleName());
+        });
+        assertTrue(shop.hasOrder(id));
+        assertEquals(List.of(), shop.toCluster.requests);
+        requireCause("excludes XA", () -> shop.context.getBean(AssentJta.class).dataSource("bank-a", new PGXADataSource(), 1));
+    }
+
+    @InEachShop
+    void theLocalCommitDecidesWithoutAQuery(Instance shop) {
+        Instance other = findOther(shop);
+        shop.run(status -> {
+            order(shop);
+            shop.call(other, () -> other.steps.hold(id, NOTHING));
+        });
+        assertEquals(11, other.readCredit(id));
+        requireOutcome(shop, true);
+        assertEquals(List.of(), shop.fromCluster.requests);
+    }
+
+    @InEachShop
+    void aMethodThatThrowsUndoesOnlySteps(Instance shop) {
+        Instance other = findOther(shop);
+        assertThrows(ArithmeticException.class, () -> shop.run(status -> {
+            order(shop);
+            shop.call(other, () -> other.run(inner -> {
+                other.insertOrder(id);
+                other.steps.credit(id, NOTHING);
+            }));
+            assertEquals(1, other.readCredit(id));
+            throw new ArithmeticException();
+        }));
+        assertEquals(List.of(0, 0, true), List.of(shop.readCredit(id), other.readCredit(id), other.hasOrder(id)));
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aCaughtFailureOfAStepPreventsTheCommit(Instance shop) {
+        requireCause("the step credit has failed", () -> shop.run(status -> {
+            order(shop);
+            assertThrows(ArithmeticException.class, () -> shop.steps.credit(id, store(() -> {
+                throw new ArithmeticException();
+            })));
+        }));
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aStepWhoseTransactionHasEndedFails(Instance shop) {
+        assertThrows(DataAccessException.class, () -> shop.run(status -> {
+            order(shop);
+            shop.steps.credit(id, store(shop.isPostgresql ? () -> ignoreError(shop) : () -> shop.sql.execute("rollback")));
+        }));
+        requireOutcome(shop, false);
+    }
+
+    @Test
+    void aConfirmWhoseTransactionHasFailedIsRepeated() {
+        Instance shop = SHOPS.get(2);
+        AtomicBoolean hasFailed = new AtomicBoolean();
+        shop.run(status -> shop.steps.hold(id, store(() -> {
+            if (!hasFailed.getAndSet(true)) {
+                ignoreError(shop);
+            }
+        })));
+        await(() -> shop.fromCluster.requests.contains("hold 200"));
+        assertEquals(List.of(List.of("hold 500", "hold 200"), 11), List.of(shop.fromCluster.requests, shop.readCredit(id)));
+    }
+
+    @Test
+    void aTimeoutBeforeTheDelegationPreventsTheCommit() {
+        Instance shop = SHOPS.get(0);
+        requireCause("timed out", () -> shop.run(template -> template.setTimeout(2), status -> {
+            order(shop);
+            await(() -> CLIENT.status(xid).hasEnded());
+        }));
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aRollbackAtTheClusterPreventsTheCommit(Instance shop) {
+        assertEquals("TXN_DECIDED", assertThrows(AssentException.class, () -> shop.run(status -> {
+            order(shop);
+            CLIENT.post("/transaction/rollback", Map.of("xid", xid));
+        })).code());
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aLostResponseToTheDelegationRollsBack(Instance shop) {
+        shop.toCluster.lostResponse = "delegate";
+        requireCause("has not let its caller decide", () -> shop.run(status -> order(shop)));
+        requireOutcome(shop, false);
+        assertTrue(shop.fromCluster.requests.contains("assent-caller 409"));
+    }
+
+    @InEachShop
+    void aCommitThatFailsRollsBack(Instance shop) {
+        Throwable error = assertThrows(RuntimeException.class,
+                () -> orderWithFault(shop, () -> findConnection(shop).abort(Runnable::run)));
+        assertFalse(error instanceof OutcomeUnknownException, error::toString);
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aCommitWhoseResponseIsLostKeepsTheSteps(Instance shop) {
+        requireCause("has found it committed", () -> orderWithFault(shop, () -> {
+            findConnection(shop).commit();
+            findConnection(shop).abort(Runnable::run);
+        }));
+        requireOutcome(shop, true);
+    }
+
+    @Test
+    void aFailedCommitWithoutTheClusterHasAnUnknownOutcome() {
+        Instance shop = SHOPS.get(2);
+        shop.toCluster.lostRequest = "conclude";
+        assertThrows(OutcomeUnknownException.class, () -> orderWithFault(shop, () -> findConnection(shop).abort(Runnable::run)));
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aCommitThatBecomesARollbackIsNoProof(Instance shop) {
+        assertThrows(UnexpectedRollbackException.class,
+                () -> orderWithFault(shop, shop.isPostgresql ? () -> ignoreError(shop) : () -> shop.sql.execute("rollback")));
+        requireOutcome(shop, false);
+    }
+
+    /** As without assent, PostgreSQL can only roll back then. */
+    @InEachShop
+    void aDuplicateKeyMayBeCaught(Instance shop) {
+        Executable work = () -> shop.run(status -> {
+            order(shop);
+            assertThrows(DuplicateKeyException.class, () -> shop.insertOrder(id));
+        });
+        if (shop.isPostgresql) {
+            requireCause("current transaction is aborted", work);
+        } else {
+            assertDoesNotThrow(work);
+        }
+        requireOutcome(shop, !shop.isPostgresql);
+    }
+
+    @Test
+    void withoutAConclusionOnlyTheCallersDatabaseDecides() {
+        Instance shop = SHOPS.get(1);
+        shop.toCluster.lostRequest = "conclude";
+        shop.fromCluster.target = findOther(shop).url;
+        shop.run(status -> order(shop));
+        await(() -> shop.fromCluster.requests.contains("assent-caller 500"));
+        assertEquals("PREPARING", CLIENT.status(xid).status());
+        assertEquals(0, findOther(shop).sql.queryForObject("select count(*) from assent_branch where xid = ?", Long.class, xid));
+        shop.fromCluster.target = SHOPS.get(3).url; // another instance
+        requireOutcome(shop, true);
+    }
+
+    @InEachShop
+    void aListenerMayCallTheFirstStep(Instance shop) {
+        shop.run(status -> runBeforeCommit(() -> order(shop)));
+        requireOutcome(shop, true);
+    }
+
+    /** Spring itself does not roll back after this kind of exception. */
+    @InEachShop
+    void aLaterListenerMayPreventTheCommit(Instance shop) {
+        assertThrows(UnexpectedRollbackException.class, () -> shop.run(status -> {
+            order(shop);
+            runBeforeCommit(() -> {
+                throw new UnexpectedRollbackException("of an inner transaction");
+            });
+        }));
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aStepNeedsAnOpenTransactionOfAKnownManager(Instance shop) {
+        assertThrows(IllegalTransactionStateException.class, () -> shop.steps.credit(id, NOTHING));
+        assertThrows(IllegalTransactionStateException.class, () -> shop.run(status ->
+                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void afterCommit() {
+                        shop.steps.credit(id, NOTHING);
+                    }
+                })));
+        requireCause("must be a bean", () -> new TransactionTemplate(new JdbcTransactionManager(shop.sql.getDataSource()))
+                .executeWithoutResult(status -> order(shop)));
+        assertEquals(List.of(false, 0), List.of(shop.hasOrder(id), shop.readCredit(id)));
+    }
+
+    @InEachShop
+    void aReadOnlyCallerIsDecidedByTheCluster(Instance shop) {
+        shop.run(template -> template.setReadOnly(true), status -> shop.steps.hold(id, NOTHING));
+        assertEquals(11, shop.readCredit(id));
+    }
+
+    @InEachShop
+    void aNewTransactionDecidesItsOwnSteps(Instance shop) {
+        shop.run(status -> {
+            shop.steps.credit(id, NOTHING);
+            shop.run(template -> template.setPropagationBehavior(PROPAGATION_REQUIRES_NEW), inner -> order(shop));
+            shop.steps.credit(id, NOTHING);
+            status.setRollbackOnly();
+        });
+        requireOutcome(shop, true);
+    }
+
+    /** Spring's JPA manager has no savepoints with Hibernate. */
+    @ParameterizedTest
+    @CsvSource({"2, true", "2, false", "3, true", "3, false"})
+    void aSavepointCannotUndoAStep(int index, boolean isFirst) {
+        Instance shop = SHOPS.get(index);
+        requireCause("rolled back to a point before a step", () -> shop.run(status -> {
+            if (!isFirst) {
+                shop.steps.credit(id, NOTHING);
+            }
+            shop.run(template -> template.setPropagationBehavior(PROPAGATION_NESTED), inner -> {
+                order(shop);
+                inner.setRollbackOnly();
+            });
+        }));
+        requireOutcome(shop, false);
+    }
+
+    @Test
+    void aSavepointWithoutAStepMayRollBack() {
+        Instance shop = SHOPS.get(2);
+        shop.run(status -> {
+            shop.run(template -> template.setPropagationBehavior(PROPAGATION_NESTED), inner -> order(shop));
+            assertThrows(DuplicateKeyException.class, () ->
+                    shop.run(template -> template.setPropagationBehavior(PROPAGATION_NESTED), inner -> shop.insertOrder(id)));
+        });
+        requireOutcome(shop, true);
+    }
+
+    @InEachShop
+    void aCalledServiceCannotRollBackAroundItsStep(Instance shop) {
+        Instance other = findOther(shop);
+        requireCause("rolled back to a point before a step", () -> shop.run(status -> {
+            order(shop);
+            shop.call(other, () -> other.run(inner -> {
+                other.steps.credit(id, NOTHING);
+                inner.setRollbackOnly();
+            }));
+        }));
+        requireOutcome(shop, false);
+        assertEquals(0, other.readCredit(id));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void servicesWithAndWithoutJtaTakePart(boolean commits) {
+        Instance shop = SHOPS.get(0);
+        shop.run(status -> {
+            shop.insertOrder(id);
+            shop.call(withJta, () -> {
+                withJta.insertOrder(id);
+                withJta.call(shop, () -> shop.steps.credit(id, NOTHING));
+            });
+            xid = shop.findXid();
+            if (!commits) {
+                status.setRollbackOnly();
+            }
+        });
+        requireOutcome(shop, commits);
+        assertEquals(commits, withJta.hasOrder(id));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"0", "1"})
+    void entitiesAreFlushedFirstAndStayUsable(int index) {
+        Instance shop = SHOPS.get(index);
+        Store.Purchase purchase = new Store.Purchase();
+        purchase.id = id;
+        purchase.notes.add("gift");
+        shop.run(status -> {
+            shop.entities().persist(purchase);
+            shop.entities().flush();
+            shop.steps.hold(id, NOTHING);
+            purchase.state = 1;
+        });
+        assertThrows(DataAccessException.class, () -> shop.run(status -> {
+            shop.steps.credit(id, NOTHING);
+            shop.toCluster.requests.clear();
+            Store.Purchase duplicate = new Store.Purchase();
+            duplicate.id = id;
+            shop.entities().persist(duplicate);
+        }));
+        assertFalse(shop.toCluster.requests.contains("delegate 200"));
+
+        JpaTransactionManager manager = (JpaTransactionManager) shop.manager;
+        try (var view = manager.getEntityManagerFactory().createEntityManager()) { // as open-in-view does
+            TransactionSynchronizationManager.bindResource(manager.getEntityManagerFactory(), new EntityManagerHolder(view));
+            List<Store.Purchase> loaded = new ArrayList<>();
+            shop.run(status -> {
+                loaded.add(shop.entities().find(Store.Purchase.class, id));
+                shop.steps.credit(id, NOTHING);
+            });
+            assertEquals(List.of(1, "gift"), List.of(loaded.get(0).state, loaded.get(0).notes.get(0)));
+        } finally {
+            TransactionSynchronizationManager.unbindResource(manager.getEntityManagerFactory());
+        }
+        assertEquals(12, shop.readCredit(id));
+    }
+
+    @InEachShop
+    void messagesFollowTheOutcome(Instance shop) throws IOException {
+        List<String> received = new CopyOnWriteArrayList<>();
+        HttpServer receiver = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+        receiver.createContext("/", exchange -> {
+            try (exchange) {
+                received.add(new String(exchange.getRequestBody().readAllBytes(), StandardCharsets.UTF_8));
+                exchange.sendResponseHeaders(200, -1);
+            }
+        });
+        receiver.start();
+        String url = "http://127.0.0.1:" + receiver.getAddress().getPort() + "/";
+        Outbox outbox = shop.context.getBean(Outbox.class);
+        try {
+            for (int round : new int[] {10, 20}) {
+                shop.run(status -> {
+                    shop.steps.credit(id, store(() -> outbox.send(url, id, round + 1)));
+                    outbox.send(url, id, round + 2);
+                    if (round == 10) {
+                        status.setRollbackOnly();
+                    }
+                });
+            }
+            await(() -> received.contains("22"));
+            assertEquals(List.of("21", "22"), received);
+        } finally {
+            receiver.stop(0);
+        }
+    }
+
+    @InEachShop
+    void theTesterNeedsNoCluster(Instance shop) {
+        StepTester tester = shop.context.getBean(StepTester.class);
+        assertEquals(List.of(true, 1), tester.check(() -> shop.run(status -> order(shop)),
+                () -> List.of(shop.hasOrder(id), shop.readCredit(id))));
+        assertEquals(List.of("hold"), tester.rollBack(() -> shop.steps.hold(id, NOTHING)));
+        assertEquals(List.of("hold"), tester.commit(() -> shop.steps.hold(id, NOTHING)));
+        assertEquals(12, shop.readCredit(id));
+        assertEquals(List.of(), shop.toCluster.requests);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"assent.steps.url=, may ask a caller", "assent.datasource-resource=bank-a, excludes XA",
+        "assent.datasources.bank-a.url=jdbc:postgresql:bank, excludes XA", "assent.strict=all, excludes the diagnostics",
+        "assent.jta=no, true or false"})
+    void theStartNamesASettingThatCannotWork(String setting, String cause) throws IOException {
+        try (Instance shop = new Instance(true, false)) {
+            requireCause(cause, () -> shop.start("assent.propagation.services=" + shop.url, setting));
+        }
+    }
+}
