@@ -3,14 +3,16 @@
  *   ACTIVE --txn_delegate()--> PREPARING --the row has committed--> COMMITTING
  *                                  '-------the row is barred------> ROLLING_BACK
  *
- * The caller inserts a guard row in its local transaction, delegates, commits locally and concludes.  From the
- * delegation on the transaction has no deadline and takes no further work.  The caller may report that its
- * row has committed.  Only the query can show the opposite, because it also bars the row for good.  That query
- * is the call of the transaction as a whole (whole.h), as for a prepared message, and is signed like the
- * callback of a step.  An operator may decide without the row, which leaves the outcome UNVERIFIED.
+ * The caller inserts a guard row in its local transaction, delegates, commits locally and concludes.  From
+ * the delegation on the transaction has no deadline and takes no further work.  The caller may report that
+ * its row has committed.  Only the query can show the opposite, because it also bars the row for good.
+ * That query is the call of the transaction as a whole (whole.h), as for a prepared message, and is signed
+ * like the callback of a step.  An operator may decide without the row, which leaves the outcome
+ * UNVERIFIED.
  *
  * A restore puts no such transaction in doubt, since the backup has all its branches and the row still
- * decides.  The row of an ended transaction may have been pruned, however, so its absence then proves nothing. */
+ * decides.  The row of an ended transaction may have been pruned, however, so its absence then proves
+ * nothing. */
 #ifndef STATEMACHINE_DELEGATE_H
 #define STATEMACHINE_DELEGATE_H
 
