@@ -40,7 +40,9 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.samples.Slots;
 import org.springframework.scheduling.annotation.Async;
+import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
@@ -298,6 +300,13 @@ class DeclarationTest {
 
         void restore(long count) {
             UNDONE.add(-count);
+        }
+    }
+
+    @Test
+    void aStepMayBeInThePackageOfALibrary() {
+        try (ConfigurableApplicationContext context = start(add(Slots.class))) {
+            assertThrows(IllegalTransactionStateException.class, context.getBean(Slots.class)::take);
         }
     }
 

@@ -85,8 +85,7 @@ public final class StepMethod {
 
     /** The methods of this class that are declared as steps, also by an interface or a superclass. */
     static Set<Method> findAnnotated(Class<?> type) {
-        if (Stream.of("java.", "jdk.", "jakarta.", "org.springframework.", "org.hibernate.", "org.apache.", "com.fasterxml.",
-                "io.agroal.").anyMatch(type.getName()::startsWith)) {
+        if (type.getClassLoader() == null) { // the JDK's own; a package's name does not tell a library from an application
             return Set.of();
         }
         try {

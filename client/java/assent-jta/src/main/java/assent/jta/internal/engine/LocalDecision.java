@@ -49,7 +49,8 @@ public final class LocalDecision {
     public void approve() {
         if (transaction.isDoomed() || !transaction.stopTimer()) {
             AssentException refusal = transaction.refuseWork("its local transaction does not commit");
-            throw new AssentException(refusal.code(), refusal.getMessage(), transaction.firstFailure);
+            String reason = refusal.getMessage().substring(refusal.code().length() + 2);
+            throw new AssentException(refusal.code(), reason, transaction.firstFailure);
         }
         transaction.completion.children().requireVotes();
     }
