@@ -69,12 +69,12 @@ static void each_transaction_of_an_xid_has_its_effect(void **state)
 }
 
 /* `name` as SQL has it. */
-static void prepare_as(const char *name)
+static void prepare_as(const char *name, const char *work)
 {
     if (world_postgresql)
-        world_exec("begin; " DEBIT "; prepare transaction %s", name);
+        world_exec("begin; %s; prepare transaction %s", work, name);
     else
-        world_exec("xa start %s; " DEBIT "; xa end %s; xa prepare %s", name, name, name);
+        world_exec("xa start %s; %s; xa end %s; xa prepare %s", name, work, name, name);
     world_await_detach();
 }
 
@@ -91,15 +91,20 @@ static const char *scan(void)
 }
 
 /* As pgjdbc and psycopg's xid() do on PostgreSQL, and SQLAlchemy on MariaDB. */
-static void prepare_as_a_driver(const char *xid, struct incarnation incarnation)
+static void prepare_as_a_driver(const char *xid, struct incarnation incarnation, bool guarded)
 {
     struct prepared_name name;
+    char work[256] = DEBIT;
     char base64[PREPARED_LISTED_BYTES_MAX + 1], quoted[sizeof base64 + 2];
     assert_true(
         prepared_write(&name, WORLD_TAG, bytes_of(""), bytes_of(xid), incarnation, bytes_of("debit")));
     prepared_write_base64(base64, &name);
     snprintf(quoted, sizeof quoted, "'%s'", PG(base64, name.gid));
-    prepare_as(quoted);
+    if (guarded)
+        snprintf(work, sizeof work,
+                 DEBIT "; insert into assent_branch (xid, branch, state, token) values ('%s', 'debit', 1, 0)",
+                 xid);
+    prepare_as(quoted, work);
 }
 
 static void a_branch_is_finished_in_its_drivers_spelling(void **state)
@@ -111,7 +116,7 @@ static void a_branch_is_finished_in_its_drivers_spelling(void **state)
         char xid[16];
         snprintf(xid, sizeof xid, "driver-%u", i);
         struct branch b = {.xid = xid, .branch = "debit", .incarnation = first};
-        prepare_as_a_driver(xid, composed ? (struct incarnation){0, 0} : first);
+        prepare_as_a_driver(xid, composed ? (struct incarnation){0, 0} : first, guarded);
         if (orphan)
             b = (struct branch){.xid = xid, .branch = "debit", .found = scan()};
         if (guarded) /* then the commit is sent before the list is read */
@@ -128,7 +133,7 @@ static void another_incarnations_branch_stays_prepared(void **state)
     (void)state;
     struct branch old = {.xid = "stays", .branch = "debit", .incarnation = first}, again = old;
     again.incarnation = second;
-    prepare_as_a_driver(old.xid, first);
+    prepare_as_a_driver(old.xid, first, false);
     expect(SM_OP_CANCEL, &again, DATABASES_AS_DECIDED);
     assert_string_not_equal(scan(), "");
     expect(SM_OP_CONFIRM, &old, DATABASES_AS_DECIDED);
