@@ -38,6 +38,10 @@ def second_page(operation, **arguments):
 def transactions(c, url):
     branch = {"confirmUrl": url, "cancelUrl": url}
     why = {"by": "ann", "reason": "a test"}
+    c.postTransactionBegin(xid="delegated")
+    c.postTransactionDelegate(xid="delegated", branch="row", queryUrl=url, signingKey="k" * 32)
+    c.getTransactionXid(xid="delegated")
+    c.postTransactionConclude(xid="delegated", branch="row", committed=True, waitMs=5000)
     c.postTransactionBegin(xid="t1", mode="TCC", businessType="order", businessKey="7", customData={"a": [1, None]},
                            branches=[{"branch": "a", "payload": {"x": 1}, "headers": {"X-A": "b"}, **branch}],
                            Idempotency_Key="k1", timeoutMs=0)
