@@ -25,7 +25,7 @@ from assent._databases.tables import hash_table
 from assent._services import propagation as _propagation
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
-no_atomic_requests, own_objects = test_joined_requests.no_atomic_requests, test_joined_requests.own_objects
+no_atomic_requests = test_joined_requests.no_atomic_requests
 callback_url, settings = test_joined_requests.callback_url, test_joined_requests.settings
 MODES = [(True, False, ""), ("all", False, "refused"), ("all", True, "")]
 
