@@ -264,6 +264,7 @@ def restore_a_backup(world: World) -> None:
         os.remove(f"{pod.dir}/etc/assent-replaced/hold")
     world.settles()
     world.ctl("clock", "advance", "--margin", "100")
+    world.ctl("namespace", "confirm", "all=true", "--reason", "restored")
     assert json.loads(world.ctl("--json", "clock", "tick"))["value"] == value + 101
 
 
