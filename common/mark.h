@@ -47,6 +47,11 @@
     X(ACKNOWLEDGED_BEHIND_BACK, OFTEN, "an acknowledgement came when the saga had turned back")              \
     X(ACKNOWLEDGED_BEFORE_REPORT, OFTEN, "an acknowledgement was faster than the report of its call")        \
     X(ACKNOWLEDGED_NEVER, OFTEN, "no acknowledgement came in time")                                          \
+    X(COMPENSATION_ACKNOWLEDGED, RARELY, "a consumer acknowledged a compensation")                           \
+    X(COMPENSATION_REFUSED, RARELY, "a consumer acknowledged the failure of a compensation")                 \
+    X(COMPENSATION_UNACKNOWLEDGED, RARELY,                                                                   \
+      "a compensation is published again for want of an acknowledgement")                                    \
+    X(PUBLISHED_BY_OPERATOR, RARELY, "an operator had an unacknowledged step published again")               \
     X(KEY_REPEATED, OFTEN, "a stored reply answered a repeated Idempotency-Key")                             \
     X(REPORT_OF_OTHER_PHASE, OFTEN, "a report came when its transaction was past that phase")                \
     X(REPORT_TWICE, SELDOM, "a report came when the branch had answered")                                    \

@@ -15,7 +15,7 @@ enum sm_wait_reason {
     SM_WAIT_CHILD,           /* `blocker` */
     SM_WAIT_PARENT,          /* `blocker` */
     SM_WAIT_ORDERING_KEY,    /* `blocker` is the first message of the key `target` */
-    SM_WAIT_ACKNOWLEDGEMENT, /* of an accepted step */
+    SM_WAIT_ACKNOWLEDGEMENT, /* of an accepted step; `target` is its URL, if that is a broker's */
     SM_WAIT_DELAY,           /* before the first call */
     SM_WAIT_RETRY,           /* the back-off before the next attempt */
     SM_WAIT_CONCURRENCY,     /* the call is due, and needs a slot */
@@ -34,7 +34,7 @@ struct sm_wait {
     struct assent_bytes branch, target;
     struct assent_bytes blocker; /* an xid, without its namespace */
     struct assent_bytes error;   /* of the branch's last call */
-    int64_t until_us;            /* wall time */
+    int64_t since_us, until_us;  /* wall time */
     const struct sm_work *call;  /* that is planned, with what scheduling needs */
 };
 

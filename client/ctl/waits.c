@@ -105,6 +105,14 @@ static void show_json_with_waits(struct piece shown, const json_t *waits)
     free(member);
 }
 
+static void remove_unknown_times(json_t *wait)
+{
+    static const char *const times[] = {"sinceUs", "untilUs"};
+    for (size_t i = 0; i < sizeof times / sizeof times[0]; i++)
+        if (json_integer_value(json_object_get(wait, times[i])) == 0)
+            (void)json_object_del(wait, times[i]);
+}
+
 enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer *a)
 {
     json_t *waits = a->code == EXIT_DONE ? fetch_own_waits(ctl, a->shown) : NULL;
@@ -115,10 +123,9 @@ enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer
         code = show_answer(ctl, a, NULL);
     if (!ctl->json && json_array_size(waits) > 0) {
         for (size_t i = 0; i < json_array_size(waits); i++)
-            if (json_integer_value(json_object_get(json_array_get(waits, i), "untilUs")) == 0)
-                (void)json_object_del(json_array_get(waits, i), "untilUs");
+            remove_unknown_times(json_array_get(waits, i));
         (void)puts("\nwaits for");
-        show_value(waits, "reason branch message untilUs");
+        show_value(waits, "reason branch message sinceUs untilUs");
     }
     json_decref(waits);
     return code;

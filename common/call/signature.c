@@ -140,7 +140,7 @@ static void put_digest(char out[SIGNATURE_BYTES_MAX], const char *name, struct h
 static bool sign_call(const struct key *key, const struct signature_call *call, int64_t now_ms,
                       char out[SIGNATURE_BYTES_MAX])
 {
-    char *target = key != NULL ? url_target(call->url) : NULL;
+    char *target = key == NULL ? NULL : call->target != NULL ? strdup(call->target) : url_target(call->url);
     if (target == NULL)
         return false;
     snprintf(out, SIGNATURE_BYTES_MAX, "t=%lld", (long long)now_ms);

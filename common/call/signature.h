@@ -14,6 +14,8 @@
  * with a newline between them, which no header can hold; a header that is not sent counts as empty.
  * v3 is the same with <Assent-Incarnation> before the body.
  *
+ * A saga's step at a broker has the method PUBLISH, and its header Assent-Body in place of the path.
+ *
  * A participant recomputes one of them, compares in constant time, and refuses a `t` that is minutes away. */
 #ifndef COMMON_SIGNATURE_H
 #define COMMON_SIGNATURE_H
@@ -46,6 +48,7 @@ extern const char *const signature_headers[SIGNATURE_HEADERS];
 struct signature_call {
     struct assent_bytes url, body;
     const char *method;
+    const char *target; /* NULL: the path and query of `url` */
     struct assent_bytes headers[SIGNATURE_HEADERS];
 };
 

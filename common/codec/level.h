@@ -62,9 +62,10 @@ enum {
     LEVEL_DOUBTS_SETTLED_FIRST = 11, /* presumeAbort is refused while a transaction is in doubt */
     LEVEL_ACKNOWLEDGE_SHRUNK = 11,   /* a committed saga that has shrunk accepts a repeated acknowledgement */
     LEVEL_CHECKPOINTS = 14,          /* a snapshot may be a checkpoint, which earlier versions cannot read */
-    LEVEL_FORGOTTEN = 26,  /* what a restore may have lost stays in doubt: decisions, messages and moves */
-    LEVEL_DELEGATION = 27, /* the caller's database may decide a transaction */
-    LEVEL_NEWEST = 27
+    LEVEL_FORGOTTEN = 26,    /* what a restore may have lost stays in doubt: decisions, messages and moves */
+    LEVEL_DELEGATION = 27,   /* the caller's database may decide a transaction */
+    LEVEL_BROKER_STEPS = 28, /* the steps of a saga may go to brokers */
+    LEVEL_NEWEST = 28
 };
 
 #endif /* STATEMACHINE_LEVEL_H */

@@ -1,4 +1,4 @@
-/* The delivery of a message to a registered broker: the same slots, time limits, circuit breakers and reports
+/* The delivery of a message or a saga's step to a registered broker: the same slots, time limits, circuit breakers and reports
  * as over HTTP, and the same headers. */
 #include <nettle/sha2.h>
 #include <stdio.h>
@@ -50,6 +50,11 @@ static void derive_step_id(const struct sm_work *work, char out[BROKER_ID_SIZE])
         if (parts[i].size > 0)
             sha256_update(&hash, parts[i].size, parts[i].base);
         sha256_update(&hash, 1, (const uint8_t *)"");
+    }
+    if (call_is_broker_step(work)) { /* its compensation, and a retry after a refusal, are other messages */
+        const uint64_t token = htobe64(work->token);
+        hash_sized(&hash, bytes_of(sm_op_name(work->op)));
+        sha256_update(&hash, sizeof(token), (const uint8_t *)&token);
     }
     write_uuid(&hash, out);
 }
@@ -114,14 +119,16 @@ static void on_published(void *data, const struct broker_response *response)
                                                        : HOST_ANSWERS);
     if (acknowledged && c->keeps_result)
         c->result_kind = SM_RESULT_EMPTY;
-    call_answered(c, acknowledged ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR, response->text);
+    const enum sm_outcome confirmed = c->awaits_consumer ? SM_OUTCOME_ONGOING : SM_OUTCOME_SUCCESS;
+    call_answered(c, acknowledged ? confirmed : SM_OUTCOME_ERROR, response->text);
 }
 
 const char *broker_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms, char *why,
                         size_t why_size)
 {
     const struct executor_config *config = &c->ex->config;
-    struct broker_message message = {.tombstone = work->content.tombstone};
+    struct broker_message message = {.tombstone = work->content.tombstone,
+                                     .is_step = call_is_broker_step(work)};
     struct sm_resource resource;
     if (config->publish == NULL || !broker_url_parse(work->url, &message.url))
         return "this process cannot publish there";
@@ -138,18 +145,21 @@ const char *broker_call(struct call *c, const struct sm_work *work, uint32_t tim
     const char *cause = "";
     native.style = SM_STYLE_NATIVE;
     native.protocol = SM_PROTOCOL_HTTP;
-    c->keeps_result = work->keep_result;
-    if (call_form_open(&form, &(struct call_form_options){.seal = config->seal}, &native, &cause) ==
-        ASSENT_OK) {
+    c->awaits_consumer = message.is_step;
+    c->keeps_result = work->keep_result && !message.is_step;
+    const struct call_form_options options = message.is_step
+                                                 ? call_make_form_options(c->ex, work)
+                                                 : (struct call_form_options){.seal = config->seal};
+    if (call_form_open(&form, &options, &native, &cause) == ASSENT_OK) {
         const struct assent_bytes step_id = {(const uint8_t *)message.step_id, BROKER_ID_SIZE - 1};
         derive_step_id(work, message.step_id);
         message.id = offer_header(&form, "id", step_id);
-        if (message.id.base != step_id.base)
+        const bool names_event = message.id.base != step_id.base && !message.is_step;
+        if (names_event)
             derive_event_id(work, &form, event_id);
-        (void)offer_header(&form, "Assent-Message-Id",
-                           message.id.base != step_id.base ? bytes_of(event_id) : step_id);
-        message.key = form.key;
-        message.has_key = form.key.base != NULL;
+        (void)offer_header(&form, "Assent-Message-Id", names_event ? bytes_of(event_id) : step_id);
+        message.key = form.key.base == NULL && message.is_step ? sm_work_xid(work, NULL) : form.key;
+        message.has_key = message.key.base != NULL;
         message.body = form.request.body;
         if (message.has_key && bytes_equal(resource.kind, bytes_of(BROKER_KIND_RABBITMQ)))
             (void)offer_header(&form, "key", message.key);

@@ -74,6 +74,7 @@ struct call {
     struct broker_request *broker;
     struct discovery_call *discovered; /* instead of `http`, for a service URL */
     bool is_step;                      /* a callback of a declared step */
+    bool awaits_consumer;              /* a saga's step at a broker, whose confirmation only accepts it */
     bool keeps_result;                 /* its response is a step result */
     bool prepares;                     /* it is the try of a service for a branch at a database */
     uint32_t ordinal;                  /* of that branch */

@@ -47,7 +47,8 @@ struct listing {
 static void write_message(struct codec_writer *w, const struct sm_wait *wait, struct assent_bytes target)
 {
     char text[128 + TARGET_BYTES_MAX + ASSENT_XID_BYTES_MAX];
-    int size = snprintf(text, sizeof text, "%s", reasons[wait->reason].before);
+    const bool is_queued = wait->reason == SM_WAIT_ACKNOWLEDGEMENT && target.size > 0;
+    int size = snprintf(text, sizeof text, "%s", is_queued ? "a consumer of" : reasons[wait->reason].before);
     if (target.size > 0)
         size += snprintf(text + size, sizeof text - (size_t)size, " %.*s", (int)target.size,
                          (const char *)target.base);
@@ -63,12 +64,13 @@ static void write_wait(void *data, const struct sm_wait *wait)
     const struct assent_bytes target = text_cut(wait->target, TARGET_BYTES_MAX);
     if (l->n > l->first && codec_written(&l->rows).size > LISTING_BYTES_MAX)
         return;
-    codec_map(&l->rows, 7);
+    codec_map(&l->rows, 8);
     codec_pair_text(&l->rows, "xid", l->xid);
     codec_pair_text(&l->rows, "branch", wait->branch);
     codec_pair_cstr(&l->rows, "reason", reasons[wait->reason].name);
     codec_pair_text(&l->rows, "target", target);
     codec_pair_text(&l->rows, "blockedBy", wait->blocker);
+    codec_pair_uint(&l->rows, "sinceUs", (uint64_t)wait->since_us);
     codec_pair_uint(&l->rows, "untilUs", (uint64_t)wait->until_us);
     write_message(&l->rows, wait, target);
     l->n++;

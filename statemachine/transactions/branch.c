@@ -372,7 +372,7 @@ static int branch_report_one(struct apply *a, const struct report *r)
             return ASSENT_OK;
         }
         MARK_IF(REPORT_TWICE, p.status != ops[r->op].doing);
-        if (p.status != ops[r->op].doing)
+        if (p.status != ops[r->op].doing || p.acknowledge_us != 0)
             return report_stale(a, "the branch has answered already");
         MARK_IF(REPORT_OF_OTHER_ATTEMPT, p.attempts != r->attempt);
         if (p.attempts != r->attempt)

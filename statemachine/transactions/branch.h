@@ -147,7 +147,7 @@ struct branch_progress {
     uint32_t errors;        /* failed calls of this operation since it began or an operator had it repeated */
     enum sm_outcome action; /* of a saga's step: SUCCESS, FAILURE, or 0: unknown */
     uint32_t waiting;       /* of a saga's step: steps that must be done first */
-    /* Of ACCEPTED: until when the acknowledgement is waited for; 0: nothing is waited for. */
+    /* Of ACCEPTED and COMPENSATING: the end of the wait for an acknowledgement; 0: there is no such wait. */
     int64_t acknowledge_us;
     uint32_t ongoing; /* answers of this operation that said it is under way; from feature level 2 on */
     enum txn_outcome outcome; /* of its confirm or cancel */

@@ -51,6 +51,10 @@ int branch_url_check(struct apply *a, const char *field, struct assent_bytes url
 {
     if (url_ok(a, url))
         return ASSENT_OK;
+    if (broker_is_target(a, url) && a->level >= LEVEL_BROKER_STEPS)
+        return refuse(a, ASSENT_INVALID,
+                      "%s: only a message, a topic or a saga's step with acknowledgeMs can go to a broker",
+                      field);
     if (broker_is_target(a, url))
         return refuse(a, ASSENT_INVALID, "%s: only a step of a message or a topic can go to a broker", field);
     if (a->level >= LEVEL_MASKED && mask_finds_placeholder(url))
@@ -151,8 +155,8 @@ static int url_check(struct apply *a, const struct branch_plan *p, enum sm_op op
         return seata_url_read(&url, p->url[op])
                    ? ASSENT_OK
                    : refuse(a, ASSENT_INVALID, "%sUrl: " SEATA_URL_FORM, sm_op_name(op));
-    if (p->of_message && broker_is_target(a, p->url[op]))
-        return broker_check_url(a, "actionUrl", p->url[op]);
+    if (broker_takes_step(a, p, p->url[op]))
+        return broker_check_url(a, op == SM_OP_ACTION ? "actionUrl" : "compensateUrl", p->url[op]);
     bool database = a->level >= 3 && database_of(p->url[op]).size > 0;
     if (database && p->forward != SM_OP_CONFIRM)
         return refuse(a, ASSENT_INVALID, "%sUrl: databases take part in TCC, XA and AT only", sm_op_name(op));

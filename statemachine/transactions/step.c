@@ -54,18 +54,11 @@ static int parse_plan(struct apply *a, struct branch_plan *plan)
     return rv == ASSENT_OK ? step_check_url(a, "cancelUrl", plan->url[SM_OP_CANCEL]) : rv;
 }
 
-static bool matches_incarnation(struct assent_bytes given, const struct txn *t)
-{
-    struct incarnation incarnation;
-    return given.size == 0 || (incarnation_read(&incarnation, (const char *)given.base, given.size) &&
-                               incarnation_equal(incarnation, t->incarnation));
-}
-
 /* `t` is the transaction that the command names, and becomes the owner. */
 static int find_owner(struct apply *a, struct step_path *path, struct txn *t)
 {
     struct assent_bytes xid = arg_bytes(a->command, TXN_STEP_XID);
-    if (!txn_load(a->txn, xid, t) || !matches_incarnation(arg_bytes(a->command, TXN_STEP_INCARNATION), t))
+    if (!txn_load(a->txn, xid, t) || !txn_match_incarnation(t, arg_bytes(a->command, TXN_STEP_INCARNATION)))
         return txn_not_found(a, xid);
     if (!step_can_own(t))
         return refuse(a, ASSENT_INVALID,

@@ -137,6 +137,12 @@ void txn_hurry(struct apply *a, struct assent_bytes xid, struct txn *t)
         txn_whole_due(a, xid, t, t->mode == TXN_MODE_WORKFLOW ? SM_OP_CALLBACK : SM_OP_QUERY, a->now_us);
     for (uint32_t i = 0; i < t->branches && t->status != TXN_ACTIVE; i++) {
         kept_load(a, xid, t, i, &k);
+        if (k.p.acknowledge_us != 0 && branch_awaits_consumer(&k.plan, &k.p)) {
+            MARK(PUBLISHED_BY_OPERATOR);
+            k.p.errors = k.p.ongoing = 0;
+            branch_publish_again(a, xid, t, i, key_bytes(&k.name), &k.p);
+            continue;
+        }
         enum sm_op op = branch_under_way(k.p.status);
         if (op == 0 || k.p.next_due_us == 0 || !its_turn(t, i, &k.plan) ||
             work_called(a, k.p.next_due_us, xid, key_bytes(&k.name)))
@@ -202,7 +208,8 @@ static bool renew_deadline(struct apply *a, struct assent_bytes xid, struct txn 
 static void branch_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
                          struct kept *k, enum sm_op op)
 {
-    if (k->p.status == BRANCH_ACCEPTED) { /* under way at the participant: its time begins anew */
+    if (k->p.status == BRANCH_ACCEPTED && !branch_awaits_consumer(&k->plan, &k->p)) {
+        /* under way at the participant: its time begins anew */
         branch_accept(a, xid, t, i, key_bytes(&k->name), k->plan.acknowledge_ms, &k->p);
         return;
     }
@@ -258,7 +265,8 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint3
     }
     if (skipped_op != 0)
         branch_done_next(a, xid, t, skipped, skipped_op);
-    else if (t->mode == TXN_MODE_SAGA && t->status == TXN_RUNNING)
+    else if (t->mode == TXN_MODE_SAGA &&
+             (t->status == TXN_RUNNING || (t->status == TXN_ROLLING_BACK && a->level >= LEVEL_BROKER_STEPS)))
         saga_settle(a, xid, t); /* the last step was acknowledged meanwhile */
     else if (phase_two_holds_confirms(t))
         (void)phase_two_resume_confirms(a, xid, t); /* its descendants may have ended meanwhile */

@@ -13,6 +13,14 @@
  * xid that cannot recur and fits a prepared id. */
 struct incarnation txn_choose_incarnation(const struct apply *a, enum txn_mode mode);
 
+/* Is the field `incarnation` of a command absent, or that of the transaction? */
+static inline bool txn_match_incarnation(const struct txn *t, struct assent_bytes given)
+{
+    struct incarnation incarnation;
+    return given.size == 0 || (incarnation_read(&incarnation, (const char *)given.base, given.size) &&
+                               incarnation_equal(incarnation, t->incarnation));
+}
+
 /* The pair "incarnation" of an answer, if the transaction has one. */
 static inline uint32_t txn_incarnation_pairs(const struct txn *t)
 {

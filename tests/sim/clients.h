@@ -91,7 +91,8 @@ void client_done(struct client *c);
 struct client *client_helper(struct world *w, const struct client_kind *kind, struct assent_bytes xid);
 
 /* What participants start: clients_asynchronous.c, clients_workflow.c. */
-void client_acknowledge(struct world *w, struct assent_bytes xid, struct assent_bytes branch, bool success);
+void client_acknowledge(struct world *w, struct assent_bytes xid, struct assent_bytes branch,
+                        bool compensates, bool success);
 void client_workflow_again(struct world *w, struct assent_bytes xid);
 
 /* An application does a step of its workflow at its participant, or takes it back;

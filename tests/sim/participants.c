@@ -24,6 +24,7 @@ struct row {
     bool sender, local, barred;             /* of a message's sender: its local transaction */
     uint32_t confirmed, acted, compensated; /* effects */
     uint64_t token, confirmed_us;
+    uint64_t consumed_token, refused_token; /* of its messages */
     uint32_t calls;
     uint32_t xid_size, branch_size;
     char name[]; /* xid, branch, 0 */
@@ -209,6 +210,11 @@ static struct assent_bytes xid_of(const struct row *r)
     return (struct assent_bytes){(const uint8_t *)r->name, r->xid_size};
 }
 
+static struct assent_bytes get_branch(const struct row *r)
+{
+    return (struct assent_bytes){(const uint8_t *)r->name + r->xid_size, r->branch_size};
+}
+
 static void undone(struct world *w, const struct row *r)
 {
     asked_undone(w, xid_of(r), oracle_told_decision(w, xid_of(r)));
@@ -333,8 +339,7 @@ static void on_job(void *data, uint64_t tells)
         act(w, r);
     r->accepted = false;
     if (tells != 0)
-        client_acknowledge(w, xid_of(r),
-                           (struct assent_bytes){(const uint8_t *)r->name + r->xid_size, r->branch_size}, ok);
+        client_acknowledge(w, xid_of(r), get_branch(r), false, ok);
 }
 
 static int op_accept(struct world *w, struct row *r)
@@ -353,6 +358,51 @@ static int op_accept(struct world *w, struct row *r)
                    world_random(w, STREAM_PARTICIPANT, 5) != 0);
     }
     return 202;
+}
+
+/* ---- steps that wait in a broker's queue, which may deliver them twice and in any order ---- */
+
+struct delivery {
+    struct world *world;
+    struct row *row;
+    uint64_t token;
+    bool compensates;
+};
+
+/* As the libraries do it.  Without `acknowledges` the consumer dies after its commit. */
+static void consume_step(void *data, uint64_t acknowledges)
+{
+    const struct delivery d = *(struct delivery *)data;
+    struct world *w = d.world;
+    struct row *r = d.row;
+    free(data);
+    if (w->over || d.token < r->consumed_token || (!d.compensates && (r->tombstone || r->compensated > 0)))
+        return;
+    r->consumed_token = d.token;
+    const bool is_done = d.compensates ? r->tombstone || r->compensated > 0 : r->acted > 0;
+    const bool succeeds = is_done || ((d.compensates || d.token != r->refused_token) &&
+                                      !(w->chaos && world_chance(w, STREAM_PARTICIPANT, w->knobs.refuse)));
+    if (succeeds)
+        (void)(d.compensates ? op_compensate(w, r) : op_action(w, r));
+    else if (!d.compensates)
+        r->refused_token = d.token;
+    if (acknowledges != 0)
+        client_acknowledge(w, xid_of(r), get_branch(r), d.compensates, succeeds);
+}
+
+static int enqueue_step(struct world *w, struct row *r, const struct sim_call *call)
+{
+    const uint64_t copies = w->chaos && world_random(w, STREAM_PARTICIPANT, 4) == 0 ? 2 : 1;
+    because(r, CAUSE_LIMIT); /* its acknowledgement may come too late */
+    for (uint64_t i = 0; i < copies; i++) {
+        struct delivery *d = malloc(sizeof *d);
+        assert(d != NULL);
+        *d = (struct delivery){w, r, call->token, word(call->op, "compensate")};
+        const uint64_t delay_us = world_random(w, STREAM_PARTICIPANT, 2) == 0 ? 3000000 : 3000;
+        cluster_at(w->cluster, world_random(w, STREAM_PARTICIPANT, delay_us), consume_step, d,
+                   world_random(w, STREAM_PARTICIPANT, 5) != 0);
+    }
+    return 200;
 }
 
 bool participants_step(struct world *w, struct assent_bytes xid, struct assent_bytes branch, bool back)
@@ -384,6 +434,8 @@ static bool has_path(const struct sim_call *call, const char *path)
 
 static int perform(struct world *w, struct row *r, const struct sim_call *call)
 {
+    if (has_path(call, "publish"))
+        return enqueue_step(w, r, call);
     for (size_t i = 0; i < sizeof operations / sizeof operations[0]; i++) {
         const char *path = operations[i].path;
         if (word(call->op, operations[i].op) && (path == NULL || has_path(call, path)))
@@ -448,7 +500,7 @@ static int answer(struct world *w, struct row *r, const struct sim_call *call, c
         *body = "ONGOING";
         return 425;
     }
-    int status = refuses(w, r, call->op) ? 409 : perform(w, r, call);
+    int status = !has_path(call, "publish") && refuses(w, r, call->op) ? 409 : perform(w, r, call);
     if (status == 409) {
         *body = "FAILURE";
         because(r, CAUSE_REFUSED);

@@ -413,3 +413,43 @@ void sim_manager_drop(void *node, void *request)
     caller_drop(&r->call);
     free(r);
 }
+
+/* ---- brokers: kafka://events/pN is a queue at http://pN/publish ---- */
+
+struct broker_request {
+    struct caller_call call;
+    brokers_cb cb;
+    void *data;
+};
+
+static void on_confirmation(struct caller_call *call, int status, const char *error)
+{
+    struct broker_request *r = call->data;
+    const enum broker_outcome failure = status == 0 ? BROKER_TIMED_OUT : BROKER_REFUSED;
+    r->cb(r->data, &(struct broker_response){status == 200 ? BROKER_ACKNOWLEDGED : failure, error, ""});
+    free(r);
+}
+
+struct broker_request *sim_publish(struct brokers *node, const struct sm_resource *resource,
+                                   const struct broker_message *message, uint32_t timeout_ms, brokers_cb cb,
+                                   void *data, const char **why)
+{
+    (void)resource, (void)why;
+    char url[64];
+    struct broker_request *r = calloc(1, sizeof *r);
+    assert(r != NULL && message->is_step);
+    *r = (struct broker_request){.call.data = r, .cb = cb, .data = data};
+    snprintf(url, sizeof url, "http://%.16s/publish", message->url.destination);
+    const struct caller_request request = {.url = text(url),
+                                           .headers = message->headers,
+                                           .n_headers = message->n_headers,
+                                           .timeout_ms = timeout_ms};
+    caller_start(((struct sim_node *)(void *)node)->caller, &r->call, &request, on_confirmation);
+    return r;
+}
+
+void sim_drop_publication(struct broker_request *request)
+{
+    caller_drop(&request->call);
+    free(request);
+}

@@ -315,6 +315,9 @@ static void app_open(void *data, uint32_t id, uint64_t applied, bool kept)
                                        .databases = (struct databases *)(void *)n, /* sim_caller.c */
                                        .manager_call = sim_manager_call,           /* there too */
                                        .manager_drop = sim_manager_drop,
+                                       .brokers = (struct brokers *)(void *)n,
+                                       .publish = sim_publish,
+                                       .drop_publication = sim_drop_publication,
                                        .timeout_ms = 2000,
                                        .breaker_failures = 5, /* as a node's configuration has it */
                                        .breaker_open_ms = 5000,

@@ -215,6 +215,11 @@ void sim_uv_init(uv_loop_t *loop, struct sim_node *node);
 void *sim_manager_call(void *node, const struct sm_work *work, uint32_t timeout_ms, executor_manager_cb cb,
                        void *call);
 void sim_manager_drop(void *node, void *request);
+/* Steps at brokers: likewise. */
+struct broker_request *sim_publish(struct brokers *node, const struct sm_resource *resource,
+                                   const struct broker_message *message, uint32_t timeout_ms, brokers_cb cb,
+                                   void *data, const char **why);
+void sim_drop_publication(struct broker_request *request);
 
 /* ---- participants: participants.c ---- */
 

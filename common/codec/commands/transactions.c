@@ -257,6 +257,8 @@ static const struct field branch_acknowledge_fields[] = {
     [ACKNOWLEDGE_OUTCOME] = WORD("outcome", REQ, "success failure"),
     [ACKNOWLEDGE_ERROR] = TEXT("error", FIELD_LONG, CALL_ERROR_BYTES_MAX),
     [ACKNOWLEDGE_RESULT] = RESULT(RESULT_BYTES_MAX),
+    [ACKNOWLEDGE_OP] = WORD("op", SINCE(LEVEL_BROKER_STEPS), "action compensate"),
+    [ACKNOWLEDGE_INCARNATION] = TEXT("incarnation", SINCE(LEVEL_BROKER_STEPS), WORD_BYTES_MAX),
     END,
 };
 static const struct field evidence_fields[] = {

@@ -253,7 +253,7 @@ SHAPE(participant, "Participant", TEXT("participant"), WORD("breaker", "CLOSED O
       UINT("queued"), MAYBE(NAMES, "openPaths"));
 SHAPE(participants, "Participants", UINT("nodeId"), UINT("orphans"), LIST("participants", participant));
 SHAPE(one_wait, "Wait", TEXT("xid"), TEXT("branch"), WORD("reason", WAIT_CALL_REASONS), TEXT("target"),
-      TEXT("blockedBy"), TIME("untilUs"), TEXT("message"));
+      TEXT("blockedBy"), TIME("sinceUs"), TIME("untilUs"), TEXT("message"));
 SHAPE(waits, "Waits", LIST("waits", one_wait));
 SHAPE(fault_rule, "FaultRule", TEXT("rule"), UINT("fired"));
 SHAPE(faults, "Faults", UINT("node"), BOOL("allowed"), LIST("rules", fault_rule));

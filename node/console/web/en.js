@@ -729,6 +729,7 @@ export const en = {
     "wait.CONNECTION": "Waits for a database connection",
     "wait.RESPONSE": "Waits for the response",
     "wait.branch": "branch {name}",
+    "wait.since": "since",
     "wait.until": "until",
     "wait.pauses": "Show pauses",
     "nav.locks": "Locks",

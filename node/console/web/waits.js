@@ -67,6 +67,7 @@ export function drawWaits(tx, waits) {
             ],
             wait.branch &&
                 h("span", { class: "soft small" }, t("wait.branch", { name: nameBranch(tx, wait.branch) })),
+            wait.sinceUs > 0 && h("span", { class: "soft small" }, t("wait.since"), " ", time(wait.sinceUs)),
             wait.untilUs > 0 && h("span", { class: "soft small" }, t("wait.until"), " ", time(wait.untilUs)),
             wait.reason === "PAUSE" && h("a", { href: "#/quotas", class: "small" }, t("wait.pauses")),
             wait.reason === "BREAKER" &&

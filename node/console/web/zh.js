@@ -714,6 +714,7 @@ export const zh = {
     "wait.CONNECTION": "等待数据库连接",
     "wait.RESPONSE": "等待响应",
     "wait.branch": "分支 {name}",
+    "wait.since": "始于",
     "wait.until": "直到",
     "wait.pauses": "查看暂停",
     "nav.locks": "锁",

@@ -565,7 +565,7 @@ struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_
                                        const struct broker_message *message, uint32_t timeout_ms,
                                        brokers_cb cb, void *data, const char **why)
 {
-    const bool fences = message->has_key && wants_fence(resource);
+    const bool fences = message->has_key && !message->is_step && wants_fence(resource);
     struct link *link = NULL, *other;
     LIST_FOREACH (other, &brokers->links, next) {
         if (other->retired || !bytes_equal(bytes_of(other->name), resource->name))

@@ -78,6 +78,17 @@ void call_form_header(struct call_form *f, struct assent_bytes name, struct asse
         f->headers[f->request.n_headers++] = (struct caller_header){name, value};
 }
 
+bool call_is_broker_step(const struct sm_work *work)
+{
+    return broker_url_is(work->url) && bytes_equal(work->mode, bytes_of("SAGA"));
+}
+
+/* The header Assent-Body, by which a library tells a step from other messages, and its payload from results. */
+static const char *describe_body(const struct call_form *f)
+{
+    return f->envelope.size > 0 ? "envelope" : "payload";
+}
+
 static void put_own(struct call_form *f, const struct sm_work *work)
 {
     const bool is_delegated = work->op == SM_OP_QUERY && work->signing_key.size > 0;
@@ -87,11 +98,13 @@ static void put_own(struct call_form *f, const struct sm_work *work)
                                      .token = work->token,
                                      .attempt = work->attempt};
     identity.xid = sm_work_xid(work, &identity.ns);
-    if (!broker_url_parse(work->url, &(struct broker_url){0})) /* a broker's consumer cannot refuse anyway */
+    if (!broker_url_is(work->url) || call_is_broker_step(work)) /* other consumers cannot refuse anyway */
         identity.mode = work->mode;
     call_headers_fill(&f->own, &identity);
     for (uint32_t i = 0; i < f->own.count; i++)
         call_form_header(f, bytes_of(f->own.header[i].name), f->own.header[i].value);
+    if (call_is_broker_step(work))
+        call_form_header(f, bytes_of("Assent-Body"), bytes_of(describe_body(f)));
     if (work->prepared_id.size > 0)
         call_form_header(f, bytes_of("Assent-Prepared-Id"), work->prepared_id);
     if (work->action_succeeded)
@@ -279,6 +292,10 @@ static bool put_signature(struct call_form *f, const struct call_form_options *o
     if (r->grpc) { /* participants see the message without its frame */
         call.url = work->url;
         call.body = grpc_message_of(r->body);
+    }
+    if (call_is_broker_step(work)) {
+        call.method = "PUBLISH";
+        call.target = describe_body(f);
     }
     call_headers_select_signed(&f->own, &call);
     if (key.size > 0 ? signature_make_with_key(key, &call, options->signed_ms, f->signature)

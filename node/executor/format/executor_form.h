@@ -43,6 +43,8 @@ struct call_form {
 int call_form_open(struct call_form *f, const struct call_form_options *options, const struct sm_work *work,
                    const char **why);
 void call_form_close(struct call_form *f);
+/* Is it the step of a saga, and goes to a broker? */
+bool call_is_broker_step(const struct sm_work *work);
 /* Add a header that is not there yet. */
 void call_form_header(struct call_form *f, struct assent_bytes name, struct assent_bytes value);
 /* Open `text` if it is sealed; `out` has room for it.  False: a sentence in `why`, whose size may be 0. */

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "statemachine/resources/resource.h"
-#include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/txn_index.h"
 
 /* Rows that one search may read, because a command must be brief. */
@@ -14,6 +13,12 @@
 bool broker_is_target(const struct apply *a, struct assent_bytes url)
 {
     return a->level >= LEVEL_BROKERS && broker_url_is(url);
+}
+
+bool broker_takes_step(const struct apply *a, const struct branch_plan *plan, struct assent_bytes url)
+{
+    return (plan->of_message || (plan->acknowledge_ms > 0 && a->level >= LEVEL_BROKER_STEPS)) &&
+           broker_is_target(a, url);
 }
 
 static int parse_url(struct apply *a, const char *field, struct assent_bytes url, struct broker_url *out)
@@ -59,13 +64,29 @@ static bool has_routing_header(const struct codec_node *headers)
     return false;
 }
 
-int broker_check_step(struct apply *a, struct assent_bytes url, const struct codec_node *headers)
+/* `options`: where the options begin in the command. */
+static int check_publication(struct apply *a, const char *field, struct assent_bytes url,
+                             const struct codec_node *headers, uint32_t options)
 {
     if (a->level >= LEVEL_AMQP_PROPERTIES && bytes_have_prefix(url, bytes_of(BROKER_KIND_RABBITMQ "://")) &&
         (has_routing_header(headers) ||
-         has_routing_header(codec_at(a->command->args, MESSAGE_OPTIONS + OPTION_HEADERS))))
+         has_routing_header(codec_at(a->command->args, options + OPTION_HEADERS))))
         return refuse(a, ASSENT_INVALID, "headers: " BROKER_ROUTING_HEADER_ERROR);
-    return broker_check_target(a, "actionUrl", url);
+    return broker_check_target(a, field, url);
+}
+
+int broker_check_step(struct apply *a, struct assent_bytes url, const struct codec_node *headers)
+{
+    return check_publication(a, "actionUrl", url, headers, MESSAGE_OPTIONS);
+}
+
+int broker_check_saga_step(struct apply *a, const struct branch_plan *step)
+{
+    const int rv =
+        check_publication(a, "actionUrl", step->url[SM_OP_ACTION], step->header_map, SAGA_SUBMIT_OPTIONS);
+    return rv != ASSENT_OK ? rv
+                           : check_publication(a, "compensateUrl", step->url[SM_OP_COMPENSATE],
+                                               step->header_map, SAGA_SUBMIT_OPTIONS);
 }
 
 struct search {
@@ -98,13 +119,15 @@ static bool search_table(struct search *s, struct store_txn *store, enum store_t
     return found;
 }
 
-static bool search_message(void *data, struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+static bool search_steps(void *data, struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
     struct search *s = data;
     struct branch_plan plan;
     for (uint32_t i = 0; i < t->branches && s->rows_left > 0; i++)
         if (branch_plan_load_head(store, xid, i, &plan) &&
-            names_broker(s, plan.url[SM_OP_ACTION], "the transaction", scoped_name(xid, NULL)))
+            (names_broker(s, plan.url[SM_OP_ACTION], "the transaction", scoped_name(xid, NULL)) ||
+             (t->mode == TXN_MODE_SAGA && s->rows_left > 0 &&
+              names_broker(s, plan.url[SM_OP_COMPENSATE], "the transaction", scoped_name(xid, NULL)))))
             return true;
     return s->rows_left == 0;
 }
@@ -119,7 +142,9 @@ int broker_check_unused(struct apply *a, struct assent_bytes name)
              (const char *)resource.kind.base, (int)name.size, (const char *)name.base);
     if (search_table(&s, a->txn, STORE_TOPICS, "the topic") ||
         search_table(&s, a->txn, STORE_BUSINESS, "the business type") ||
-        txn_unfinished_find(a->txn, TXN_MODE_MESSAGE, search_message, &s) || s.rows_left == 0)
+        txn_unfinished_find(a->txn, TXN_MODE_MESSAGE, search_steps, &s) ||
+        (a->level >= LEVEL_BROKER_STEPS && txn_unfinished_find(a->txn, TXN_MODE_SAGA, search_steps, &s)) ||
+        s.rows_left == 0)
         return refuse(a, ASSENT_CONFLICT, "%s publishes to this broker; `force` overrides this check",
                       s.user);
     return ASSENT_OK;

@@ -408,6 +408,17 @@ static void describe_correction(struct apply *a, struct assent_bytes xid, const 
              payload ? "; payload replaced" : "");
 }
 
+/* Could the branch that is to be corrected have been submitted with this URL of a broker? */
+static bool may_publish(struct apply *a, const struct txn *t, struct assent_bytes url)
+{
+    struct branch_plan plan = {.of_message = t->mode == TXN_MODE_MESSAGE};
+    uint32_t ordinal;
+    if (t->mode == TXN_MODE_SAGA && !branch_load(a->txn, arg_bytes(a->command, TXN_CORRECT_XID),
+                                                 arg_bytes(a->command, TXN_CORRECT_BRANCH), &ordinal, &plan))
+        return false;
+    return broker_takes_step(a, &plan, url);
+}
+
 static int correct_check(struct apply *a, const struct txn *t)
 {
     const struct command *c = a->command;
@@ -418,8 +429,8 @@ static int correct_check(struct apply *a, const struct txn *t)
         return refuse(a, ASSENT_INVALID, "url, payload: what to call the branch with from now on");
     struct assent_bytes url = arg_bytes(c, TXN_CORRECT_URL);
     if (arg_present(c, TXN_CORRECT_URL) && (a->level < 3 || !database_url_ok(url))) {
-        int rv = t->mode == TXN_MODE_MESSAGE && broker_is_target(a, url) ? broker_check_target(a, "url", url)
-                                                                         : branch_url_check(a, "url", url);
+        int rv =
+            may_publish(a, t, url) ? broker_check_target(a, "url", url) : branch_url_check(a, "url", url);
         if (rv != ASSENT_OK)
             return rv;
     }

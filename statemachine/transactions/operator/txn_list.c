@@ -159,16 +159,20 @@ static bool next_later(struct store_txn *store, const struct txn_filter *f, stru
     return next_us != INT64_MAX && next_us > f->next_after_us;
 }
 
+static bool names_resource(struct assent_bytes url, struct assent_bytes resource)
+{
+    struct broker_url parsed;
+    return bytes_equal(broker_url_parse(url, &parsed) ? parsed.resource : database_of(url), resource);
+}
+
 static bool has_branch_at(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                           struct assent_bytes resource, uint64_t *bytes)
 {
     struct branch_plan plan;
-    struct broker_url url;
-    for (uint32_t i = 0; i < t->branches && (txn_two_phase(t->mode) || t->mode == TXN_MODE_MESSAGE); i++)
+    for (uint32_t i = 0; i < t->branches && t->mode != TXN_MODE_WORKFLOW; i++)
         if (scan_branch(store, xid, i, &plan, bytes) &&
-            bytes_equal(broker_url_parse(plan.url[SM_OP_ACTION], &url) ? url.resource
-                                                                       : database_of(plan.url[SM_OP_CONFIRM]),
-                        resource))
+            (names_resource(plan.url[plan.forward], resource) ||
+             names_resource(plan.url[plan.forward + 1], resource)))
             return true;
     return false;
 }

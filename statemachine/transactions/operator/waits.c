@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/codec/broker_url.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
@@ -34,6 +35,7 @@ static void add_wait(struct search *s, struct sm_wait wait)
     s->found++;
     wait.blocker = scoped_name(wait.blocker, NULL);
     wait.until_us = wait.until_us > s->now_us ? wall_of(&s->sm->wall, wait.until_us) : 0;
+    wait.since_us = wait.since_us != 0 ? wall_of(&s->sm->wall, wait.since_us) : 0;
     s->cb(s->data, &wait);
 }
 
@@ -125,6 +127,19 @@ static void add_call(struct search *s, struct sm_wait wait)
     add_wait(s, wait);
 }
 
+static void add_acknowledgement(struct search *s, uint32_t ordinal, const struct branch_progress *p)
+{
+    struct branch_plan plan;
+    if (!branch_plan_load(s->store, s->xid, ordinal, &plan))
+        return;
+    const struct assent_bytes url = plan.url[p->status == BRANCH_ACCEPTED ? SM_OP_ACTION : SM_OP_COMPENSATE];
+    add_wait(s, (struct sm_wait){.reason = SM_WAIT_ACKNOWLEDGEMENT,
+                                 .branch = plan.name,
+                                 .target = broker_url_is(url) ? url : (struct assent_bytes){NULL, 0},
+                                 .since_us = p->acknowledge_us - (int64_t)plan.acknowledge_ms * 1000,
+                                 .until_us = p->acknowledge_us});
+}
+
 static void find_calls(struct search *s)
 {
     const struct txn *t = &s->t;
@@ -139,10 +154,8 @@ static void find_calls(struct search *s)
             return;
         branch_progress_load(s->store, s->xid, i, t, &plan, &p);
         const bool repeats = p.errors > 0 || p.ongoing > 0;
-        if (p.status == BRANCH_ACCEPTED && p.acknowledge_us != 0)
-            add_wait(s, (struct sm_wait){.reason = SM_WAIT_ACKNOWLEDGEMENT,
-                                         .branch = plan.name,
-                                         .until_us = p.acknowledge_us});
+        if (p.acknowledge_us != 0)
+            add_acknowledgement(s, i, &p);
         else if (p.next_due_us != 0)
             add_call(s, (struct sm_wait){.reason = repeats ? SM_WAIT_RETRY : SM_WAIT_DELAY,
                                          .branch = plan.name,

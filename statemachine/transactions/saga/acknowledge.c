@@ -11,9 +11,13 @@
  * one counts, its repetition gets the same answer, and a contradicting one is refused.  It
  * counts while the saga waits for an operator too; then the steps after it start when the saga
  * goes on.  A saga that turns back compensates what is ACCEPTED, and says so to whoever
- * acknowledges afterwards. */
+ * acknowledges afterwards.
+ *
+ * A broker's confirmation is reported like a 202.  A compensation that a broker has confirmed stays
+ * COMPENSATING until it is acknowledged as done, and is published again after a failure or acknowledgeMs. */
 #include <stdio.h>
 
+#include "common/codec/broker_url.h"
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
@@ -21,6 +25,7 @@
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/work.h"
 
 static struct store_key timer_id(struct assent_bytes xid, uint32_t ordinal)
@@ -34,7 +39,13 @@ static struct store_key timer_id(struct assent_bytes xid, uint32_t ordinal)
 
 bool branch_accepts(const struct branch_plan *plan, const struct report *r)
 {
-    return r->outcome == SM_OUTCOME_ONGOING && r->op == SM_OP_ACTION && plan->acknowledge_ms > 0;
+    return r->outcome == SM_OUTCOME_ONGOING && plan->acknowledge_ms > 0 &&
+           (r->op == SM_OP_ACTION || broker_url_is(plan->url[r->op]));
+}
+
+bool branch_awaits_consumer(const struct branch_plan *plan, const struct branch_progress *p)
+{
+    return p->status == BRANCH_ACCEPTED ? broker_url_is(plan->url[SM_OP_ACTION]) : p->acknowledge_us != 0;
 }
 
 void branch_accept(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
@@ -42,7 +53,7 @@ void branch_accept(struct apply *a, struct assent_bytes xid, const struct txn *t
 {
     struct store_key id = timer_id(xid, i);
     assert(acknowledge_ms > 0 && p->acknowledge_us == 0);
-    if (p->status != BRANCH_ACCEPTED) {
+    if (p->status == BRANCH_EXECUTING) {
         branch_move(p, BRANCH_ACCEPTED);
         branch_event(a, xid, t, name, p->status);
     }
@@ -58,6 +69,17 @@ void branch_accept_end(struct apply *a, struct assent_bytes xid, uint32_t i, str
     if (p->acknowledge_us != 0)
         timer_clear(a->txn, p->acknowledge_us, TIMER_ACKNOWLEDGE, key_bytes(&id));
     p->acknowledge_us = 0;
+}
+
+void branch_publish_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
+                          struct assent_bytes name, struct branch_progress *p)
+{
+    const enum sm_op op = p->status == BRANCH_ACCEPTED ? SM_OP_ACTION : SM_OP_COMPENSATE;
+    branch_accept_end(a, xid, i, p);
+    branch_move(p, branch_doing(op));
+    p->next_due_us = a->now_us;
+    branch_progress_put(a->txn, xid, i, t, p);
+    work_put(a, a->now_us, xid, name, op, p->attempts, t->token, i);
 }
 
 static int answer(struct apply *a, struct assent_bytes xid, const struct txn *t, struct assent_bytes branch,
@@ -78,7 +100,10 @@ static int answer(struct apply *a, struct assent_bytes xid, const struct txn *t,
 static void acknowledged(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t i,
                          struct assent_bytes name, struct branch_progress *p, bool success)
 {
+    const enum sm_op op = p->status == BRANCH_COMPENSATING ? SM_OP_COMPENSATE : SM_OP_ACTION;
     MARK_IF(ACKNOWLEDGED_BEFORE_REPORT, p->next_due_us != 0);
+    MARK_IF(COMPENSATION_ACKNOWLEDGED, op == SM_OP_COMPENSATE && success);
+    MARK_IF(COMPENSATION_REFUSED, op == SM_OP_COMPENSATE && !success);
     if (p->next_due_us != 0) { /* faster than the report of the call, which finds the step answered */
         work_clear(a->txn, p->next_due_us, xid, name);
         p->next_due_us = 0;
@@ -87,22 +112,33 @@ static void acknowledged(struct apply *a, struct assent_bytes xid, struct txn *t
     branch_accept_end(a, xid, i, p);
     if (success) {
         t->failures = 0;
-        saga_step_succeeded(a, xid, t, i, name, p, SM_OP_ACTION);
+        saga_step_succeeded(a, xid, t, i, name, p, op);
         return;
     }
     t->error = p->error;
     t->failures += t->failures < UINT32_MAX;
-    if (t->saga.on_failure == SAGA_RETRY && t->status == TXN_RUNNING) {
+    if (t->status == TXN_ROLLING_BACK || (t->saga.on_failure == SAGA_RETRY && t->status == TXN_RUNNING)) {
         struct branch_plan plan;
         bool there = branch_plan_load(a->txn, xid, i, &plan);
         assert(there);
-        if (a->level >= LEVEL_ACKNOWLEDGED_TOKENS) /* or the guard would repeat its refusal */
+        if (op == SM_OP_ACTION &&
+            a->level >= LEVEL_ACKNOWLEDGED_TOKENS) /* or the guard would repeat its refusal */
             t->token = a->token;
-        branch_move(p, BRANCH_EXECUTING);
-        saga_step_again(a, xid, t, i, &plan, name, p, SM_OP_ACTION, false);
+        branch_move(p, branch_doing(op));
+        saga_step_again(a, xid, t, i, &plan, name, p, op, false);
+    } else if (op == SM_OP_COMPENSATE) { /* it is published again when the saga is resumed */
+        branch_progress_put(a->txn, xid, i, t, p);
     } else {
         saga_step_failed(a, xid, t, i, name, p, true);
     }
+}
+
+/* What was acknowledged of the operation before; 0: nothing that counts. */
+static enum sm_outcome find_outcome(const struct branch_progress *p, bool compensates)
+{
+    return !compensates                      ? p->action
+           : p->status == BRANCH_COMPENSATED ? SM_OUTCOME_SUCCESS
+                                             : (enum sm_outcome)0;
 }
 
 /* A participant reports the outcome of a step that it accepted. */
@@ -112,6 +148,8 @@ int branch_acknowledge(struct apply *a)
     struct assent_bytes xid = arg_bytes(c, ACKNOWLEDGE_XID), name = arg_bytes(c, ACKNOWLEDGE_BRANCH);
     struct assent_bytes outcome = arg_bytes(c, ACKNOWLEDGE_OUTCOME), error = arg_bytes(c, ACKNOWLEDGE_ERROR);
     bool success = bytes_equal(outcome, bytes_of("success"));
+    const struct assent_bytes op = arg_bytes(c, ACKNOWLEDGE_OP);
+    const bool compensates = bytes_equal(op, bytes_of("compensate"));
     struct txn t;
     struct branch_plan plan;
     struct branch_progress p;
@@ -119,12 +157,14 @@ int branch_acknowledge(struct apply *a)
     uint8_t kept[TXN_ERROR_BYTES_MAX];
     if (!success && !bytes_equal(outcome, bytes_of("failure")))
         return refuse(a, ASSENT_INVALID, "outcome: success or failure");
-    if (!txn_load(a->txn, xid, &t))
+    if (op.size > 0 && !compensates && !bytes_equal(op, bytes_of("action")))
+        return refuse(a, ASSENT_INVALID, "op: action or compensate");
+    if (!txn_load(a->txn, xid, &t) || !txn_match_incarnation(&t, arg_bytes(c, ACKNOWLEDGE_INCARNATION)))
         return txn_not_found(a, xid);
     const bool reduced = t.shrunk && !(a->level >= LEVEL_REPEATS_KEPT && t.status == TXN_ROLLED_BACK &&
                                        branch_load(a->txn, xid, name, &i, &plan));
-    if (reduced && (a->level < LEVEL_ACKNOWLEDGE_SHRUNK || !success || t.status != TXN_COMMITTED ||
-                    t.mode != TXN_MODE_SAGA))
+    if (reduced && (a->level < LEVEL_ACKNOWLEDGE_SHRUNK || !success || compensates ||
+                    t.status != TXN_COMMITTED || t.mode != TXN_MODE_SAGA))
         return txn_decided(a, &t);
     if (reduced && txn_has_branch(a->txn, xid, &t, name)) /* every step of a committed saga is done */
         return answer(a, xid, &t, name, &(struct branch_progress){.status = BRANCH_EXECUTED});
@@ -134,22 +174,24 @@ int branch_acknowledge(struct apply *a)
         return refuse(a, ASSENT_INVALID, "the step %.*s is not asynchronous", (int)name.size,
                       (const char *)name.base);
     branch_progress_load(a->txn, xid, i, &t, &plan, &p);
-    if (p.action != 0) {
-        if ((p.action == SM_OUTCOME_SUCCESS) == success || PLANTED(WORD_TAKEN_BACK))
+    const enum sm_outcome before = find_outcome(&p, compensates);
+    if (before != 0) {
+        if ((before == SM_OUTCOME_SUCCESS) == success || PLANTED(WORD_TAKEN_BACK))
             return answer(a, xid, &t, name, &p);
         return refuse(a, ASSENT_CONFLICT, "the step has %s before", success ? "failed" : "succeeded");
     }
-    MARK_IF(ACKNOWLEDGED_BEHIND_BACK, txn_stands(&t) == TXN_ROLLING_BACK);
-    if (t.status == TXN_STOPPED || txn_stands(&t) != TXN_RUNNING)
+    MARK_IF(ACKNOWLEDGED_BEHIND_BACK, !compensates && txn_stands(&t) == TXN_ROLLING_BACK);
+    if (txn_ended(t.status) || (!compensates && txn_stands(&t) != TXN_RUNNING))
         return txn_decided(a, &t);
-    if (p.status != BRANCH_EXECUTING && p.status != BRANCH_ACCEPTED)
+    if (compensates ? p.status != BRANCH_COMPENSATING
+                    : p.status != BRANCH_EXECUTING && p.status != BRANCH_ACCEPTED)
         return refuse(a, ASSENT_CONFLICT, "the step is %s", branch_status_name(p.status));
     if (!success)
         p.error = txn_cut_error(a, error.size > 0 ? error : bytes_of("acknowledged as failed"));
     if (p.error.size > 0)
         memcpy(kept, p.error.base, p.error.size);
     p.error.base = kept;
-    if (success && plan.keep_result) {
+    if (success && !compensates && plan.keep_result) {
         const struct assent_bytes value = arg_bytes(c, ACKNOWLEDGE_RESULT);
         result_offer(a, xid,
                      &(struct sm_result){name, value.size > 0 ? SM_RESULT_JSON : SM_RESULT_EMPTY, value});
@@ -157,6 +199,21 @@ int branch_acknowledge(struct apply *a)
     acknowledged(a, xid, &t, i, name, &p, success);
     txn_save(a, xid, &t);
     return answer(a, xid, &t, name, &p);
+}
+
+/* The wait for its acknowledgement has served as the back-off.  Saves. */
+static void repeat_compensation(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t i,
+                                const struct branch_plan *plan, struct assent_bytes name,
+                                struct branch_progress *p)
+{
+    MARK(COMPENSATION_UNACKNOWLEDGED);
+    p->errors += p->errors < UINT32_MAX;
+    if (branch_given_up(plan, p)) {
+        branch_suspend(a, xid, t, i, p, name, SM_OP_COMPENSATE);
+        return;
+    }
+    branch_publish_again(a, xid, t, i, name, p);
+    txn_save(a, xid, t);
 }
 
 /* No word came in time. */
@@ -171,10 +228,15 @@ static void acknowledge_late(struct apply *a, struct assent_bytes xid, struct tx
     snprintf(reason, sizeof(reason), "step %.*s: %s", (int)plan->name.size, (const char *)plan->name.base,
              error);
     MARK(ACKNOWLEDGED_NEVER);
-    branch_move(p, BRANCH_EXECUTING);
     p->acknowledge_us = 0;
     p->error = t->error = bytes_of(error);
     t->failures += t->failures < UINT32_MAX;
+    if (p->status == BRANCH_COMPENSATING) {
+        repeat_compensation(a, xid, t, i, plan, key_bytes(&name), p);
+        p->error = (struct assent_bytes){NULL, 0};
+        return;
+    }
+    branch_move(p, BRANCH_EXECUTING);
     if (t->saga.on_failure == SAGA_RETRY) {
         saga_step_again(a, xid, t, i, plan, key_bytes(&name), p, SM_OP_ACTION, false);
         txn_save(a, xid, t);
@@ -203,8 +265,10 @@ void acknowledge_timer(struct apply *a, struct assent_bytes id)
     key_tail(&xid, stored);
     there = txn_load(a->txn, key_bytes(&xid), &t) &&
             branch_plan_load(a->txn, key_bytes(&xid), (uint32_t)ordinal, &plan);
-    assert(there && t.status == TXN_RUNNING); /* whatever ends the wait clears the timer */
+    /* Whatever ends the wait clears the timer. */
+    assert(there && (t.status == TXN_RUNNING || t.status == TXN_ROLLING_BACK));
     branch_progress_load(a->txn, key_bytes(&xid), (uint32_t)ordinal, &t, &plan, &p);
-    assert(p.status == BRANCH_ACCEPTED && p.acknowledge_us <= a->now_us);
+    assert(p.status == (t.status == TXN_RUNNING ? BRANCH_ACCEPTED : BRANCH_COMPENSATING));
+    assert(p.acknowledge_us != 0 && p.acknowledge_us <= a->now_us);
     acknowledge_late(a, key_bytes(&xid), &t, (uint32_t)ordinal, &plan, &p);
 }

@@ -29,6 +29,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/message/broker.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
@@ -310,6 +311,8 @@ int saga_submit(struct apply *a)
         note_unsaid_policy(a, &t, &plan);
         if (!txn_load(a->txn, xid, &there)) {
             rv = nest_check(a, &t);
+            for (uint32_t i = 0; i < plan.n && rv == ASSENT_OK; i++)
+                rv = broker_check_saga_step(a, &plan.steps[i]);
             if (rv != ASSENT_OK)
                 goto out;
             submit_write(a, xid, &t, &plan);

@@ -64,12 +64,17 @@ void saga_settle(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 /* ---- asynchronous steps: acknowledge.c ---- */
 
-/* Does the report say that an asynchronous step was accepted? */
+/* Does the report say that an asynchronous action, or a compensation at a broker, was accepted? */
 bool branch_accepts(const struct branch_plan *plan, const struct report *r);
-/* The participant accepted the step's action: wait for what it says later.  Writes
+/* The step's action or compensation was accepted: wait for what it says later.  Writes
  * the progress. */
 void branch_accept(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
                    struct assent_bytes name, uint32_t acknowledge_ms, struct branch_progress *p);
+/* Is the step accepted by a broker?  Publishing it again is harmless, and may be all that it needs. */
+bool branch_awaits_consumer(const struct branch_plan *plan, const struct branch_progress *p);
+/* Stop waiting for its acknowledgement, and publish it now.  Writes the progress. */
+void branch_publish_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
+                          struct assent_bytes name, struct branch_progress *p);
 /* The wait for the acknowledgement ends, or pauses; the caller writes the progress. */
 void branch_accept_end(struct apply *a, struct assent_bytes xid, uint32_t i, struct branch_progress *p);
 

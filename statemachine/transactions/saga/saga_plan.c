@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/message/broker.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/txn_begin.h"
@@ -36,9 +37,15 @@ static int parse_step(struct apply *a, struct saga_plan *p, uint32_t i)
         .header_map = codec_at(args, SAGA_STEP_HEADERS),
         .timeout_ms = (uint32_t)codec_as_uint(codec_at(args, SAGA_STEP_TIMEOUT_MS)),
     };
+    s->url[SM_OP_ACTION] = codec_as_bytes(codec_at(args, SAGA_STEP_ACTION_URL));
+    s->url[SM_OP_COMPENSATE] = codec_as_bytes(codec_at(args, SAGA_STEP_COMPENSATE_URL));
+    s->acknowledge_ms = (uint32_t)codec_as_uint(codec_at(args, SAGA_STEP_ACKNOWLEDGE_MS));
+    s->content.key_base64 = codec_as_bytes(codec_at(args, SAGA_STEP_KEY_BASE64));
+    s->content.has_key = codec_kind(codec_at(args, SAGA_STEP_KEY_BASE64)) != CODEC_NIL;
+    const bool publishes =
+        broker_takes_step(a, s, s->url[SM_OP_ACTION]) || broker_takes_step(a, s, s->url[SM_OP_COMPENSATE]);
     if (codec_kind(codec_at(args, SAGA_STEP_PAYLOAD_BASE64)) != CODEC_NIL ||
-        codec_kind(codec_at(args, SAGA_STEP_KEY_BASE64)) != CODEC_NIL ||
-        codec_as_bool(codec_at(args, SAGA_STEP_TOMBSTONE)))
+        (s->content.has_key && !publishes) || codec_as_bool(codec_at(args, SAGA_STEP_TOMBSTONE)))
         return refuse(a, ASSENT_INVALID,
                       "payloadBase64, keyBase64, tombstone: only in the steps of a message");
     if (s->name.size == 0) {
@@ -48,9 +55,6 @@ static int parse_step(struct apply *a, struct saga_plan *p, uint32_t i)
             snprintf(p->names[i], sizeof(p->names[i]), "%u", i + 1);
         s->name = bytes_of(p->names[i]);
     }
-    s->url[SM_OP_ACTION] = codec_as_bytes(codec_at(args, SAGA_STEP_ACTION_URL));
-    s->url[SM_OP_COMPENSATE] = codec_as_bytes(codec_at(args, SAGA_STEP_COMPENSATE_URL));
-    s->acknowledge_ms = (uint32_t)codec_as_uint(codec_at(args, SAGA_STEP_ACKNOWLEDGE_MS));
     int rv = branch_plan_check(a, args, SAGA_STEP_OPTIONS, s);
     return rv == ASSENT_OK ? result_parse_options(a, args, SAGA_STEP_KEEP_RESULT, s) : rv;
 }

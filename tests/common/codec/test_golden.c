@@ -128,6 +128,8 @@ static const struct {
                              "{'xid':'y','branch':'c','op':1,'attempt':2,'success':false,'error':'e'}]}"},
     {COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'x','branch':'b','outcome':'failure','error':'e'}"},
     {COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'x','branch':'b','outcome':'success','result':[1]}"},
+    {COMMAND_BRANCH_ACKNOWLEDGE,
+     "{'xid':'x','branch':'b','outcome':'success','op':'compensate','incarnation':'i'}"},
     {COMMAND_MESSAGE_PREPARE,
      "{'xid':'x','timeoutMs':60000,'steps':[{'actionUrl':'http://h/a','payload':{'amount':5}}],"
      "'concurrent':true,'queryUrl':'http://h/q','delayMs':10," OPTIONS "}"},
