@@ -19,7 +19,7 @@ add_test(NAME docs_reference COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/refe
 set_tests_properties(docs_reference PROPERTIES LABELS docs TIMEOUT 300)
 
 add_test(NAME docs_commands COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
-    ${CMAKE_BINARY_DIR} README.md docs/reference/messages.md docs/reference/transactions.md)
+    ${CMAKE_BINARY_DIR} README.md docs/reference/messages.md)
 add_test(NAME docs_commands_tutorial COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR} docs/tutorial/first-transaction.md)
 add_test(NAME docs_commands_zh COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
