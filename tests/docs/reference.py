@@ -27,6 +27,15 @@ STRINGS = r'(?:"(?:[^"\\]|\\.)*"\s*)+'
 ERROR = re.compile(rf"X\((\w+), (\d+), (\d+), (\w+),\s*({STRINGS})\)")
 METRIC = re.compile(rf'\b(counter|gauge|histogram|head)\(\s*out,\s*"(\w+)",\s*(?:"(\w+)",\s*)?({STRINGS})')
 RETRY = {"NEVER": "no", "LATER": "later", "SAME_ID": "with the same key"}
+# Paragraphs of a command's --help that would repeat the page of routes and the how-to guides.
+LEFT_TO_HELP = ("fields:", "for example:")
+# The page of routes names a group in place of its fields, where a route takes all of them.
+FIELD_GROUPS = {
+    "transaction": ("xid", "businessKey", "timeoutMs", "owner", "customData", "parent", "traceparent", "tracestate"),
+    "calls": ("headers", "callTimeoutMs", "protocol", "retryBaseMs", "retryCapMs", "retryFactor", "retryJitter"),
+    "audit": ("by", "reason"),
+    "page": ("after", "limit"),
+}
 
 
 def output(*command: str) -> str:
@@ -53,24 +62,40 @@ def options(assentd: str) -> str:
                 output(assentd, "manual").replace("<", "&lt;"))
 
 
+def describe_command(usage: str, paragraphs: List[str], shared: List[str]) -> str:
+    """The usage and text of a command, in which numbers stand for the shared paragraphs."""
+    summary, *own = [paragraph for paragraph in paragraphs if paragraph not in shared]
+    summary += "".join(f" [{i}]" for i, paragraph in enumerate(shared, 1) if paragraph in paragraphs)
+    return " ".join(usage.split()[2:]) + "\n" + textwrap.indent("\n\n".join([summary, *own]), "    ")
+
+
+def list_notes(shared: List[str]) -> str:
+    """A note that begins with the complete text of another one refers to it."""
+    texts = [" ".join(paragraph.split()) for paragraph in shared]
+    notes = []
+    for number, text in enumerate(texts, 1):
+        if start := max((other for other in texts if text.startswith(other + " ")), key=len, default=""):
+            text = f"As in [{texts.index(start) + 1}].{text.removeprefix(start)}"
+        notes.append(textwrap.fill(f"[{number}] {text}", 84, subsequent_indent="    ", break_on_hyphens=False))
+    return "\n\n".join(notes)
+
+
 def commands(assentctl: str) -> str:
     """One section for each first word.  A paragraph that several commands have is printed once, as a note."""
     general = re.sub(r"(?s)\n  status .*\n(?=exit: )", "\n", output(assentctl, "--help"))
-    texts = [text.strip().split("\n\n")
+    texts = [[paragraph for paragraph in text.strip().split("\n\n") if not paragraph.startswith(LEFT_TO_HELP)]
              for text in re.split(r"^(?=usage: )", output(assentctl, "help", "--all"), flags=re.MULTILINE)[1:]]
     counts = Counter(paragraph for text in texts for paragraph in text)
     shared = [paragraph for paragraph, count in counts.items() if count > 1 and len(paragraph.split()) > 10]
     groups: Dict[str, List[str]] = {}
     for usage, *paragraphs in texts:
-        notes = [f"note {i}" for i, paragraph in enumerate(shared, 1) if paragraph in paragraphs]
-        own = [paragraph for paragraph in paragraphs if paragraph not in shared]
-        own += [f"See {', '.join(notes)}."] if notes else []
-        entry = usage.removeprefix("usage: ") + "\n" + textwrap.indent("\n\n".join(own), "    ")
-        groups.setdefault(usage.split()[2], []).append(entry)
+        groups.setdefault(usage.split()[2], []).append(describe_command(usage, paragraphs, shared))
     parts = [f"```\n{general}```"]
     parts += [f"## {name}\n\n```\n" + "\n\n".join(entries) + "\n```" for name, entries in groups.items()]
-    parts += [f"## Note {i}\n\n```\n{paragraph}\n```" for i, paragraph in enumerate(shared, 1)]
-    return page("assentctl", "The command-line client. The [notes](#note-1) are at the end.", "\n\n".join(parts))
+    parts.append(f"## Notes\n\n```\n{list_notes(shared)}\n```")
+    return page("assentctl", "The command-line client. `assentctl COMMAND --help` adds examples and the fields, which "
+                "come from the command's [route](routes.md). Numbers in brackets refer to the [notes](#notes).",
+                "\n\n".join(parts))
 
 
 def errors(sources: Path) -> str:
@@ -94,9 +119,12 @@ def metrics(sources: Path, exposed: str) -> str:
     rows = []
     for name, (kind, text) in sorted(found.items()):
         labels = dict.fromkeys(re.findall(r'(\w+)=\\"', " ".join(inside for own, inside in series if own == name)))
-        rows.append((f"`{name}{{{','.join(labels)}}}`" if labels else f"`{name}`", kind, text))
-    return page("Metrics", "Each node serves these at `GET /metrics`. "
-                "[Monitoring](../how-to/monitoring.md) explains which to watch.", table(("metric", "type", "meaning"), rows))
+        shown = f"`{name}{{{','.join(labels)}}}`" if labels else f"`{name}`"
+        implied = "counter" if name.endswith("_total") else "gauge"
+        rows.append((shown if kind == implied else f"{shown} ({kind})", text))
+    return page("Metrics", "Each node serves these at `GET /metrics`. Names that end in `_total` are counters, and the "
+                "others are gauges unless they are marked. [Monitoring](../how-to/monitoring.md) explains which to watch.",
+                table(("metric", "meaning"), rows))
 
 
 def fields(api: Dict[str, Any], operation: Dict[str, Any]) -> str:
@@ -121,6 +149,9 @@ def fields(api: Dict[str, Any], operation: Dict[str, Any]) -> str:
         elif parameter["in"] == "path":
             names.pop(parameter["name"], None)
     names.pop("stale", None)
+    for group, grouped in FIELD_GROUPS.items():
+        if all(names.get(name) is False for name in grouped):
+            names = {f"*{group}*" if name in grouped else name: required for name, required in names.items()}
     return ", ".join(f"**{name}**" if names[name] else name for name in sorted(names, key=lambda name: not names[name]))
 
 
@@ -132,8 +163,10 @@ def routes(api: Dict[str, Any]) -> str:
             purpose = " ".join(filter(None, (operation["summary"], operation.get("description"))))
             synonyms.setdefault((purpose, fields(api, operation)), []).append(f"`{method.upper()} {path}`")
     rows = [(", ".join(names), *description) for description, names in synonyms.items()]
+    groups = table(("group", "fields"), ((f"*{group}*", ", ".join(names)) for group, names in FIELD_GROUPS.items()))
     return page("HTTP routes", "Required fields are bold. [HTTP API](http-api.md) explains the conventions. "
-                "`/api/v1/openapi.json` has the types, bounds and responses.", table(("route", "purpose", "fields"), rows))
+                "`/api/v1/openapi.json` has the types, bounds and responses. A name in italics stands for a group of "
+                "optional fields:", groups + "\n\n" + table(("route", "purpose", "fields"), rows))
 
 
 def main(arguments: List[str]) -> int:
