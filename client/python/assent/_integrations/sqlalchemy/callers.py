@@ -7,14 +7,13 @@ from sqlalchemy import Connection, event, util
 from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
 from ..._base.blocking import is_blocking, run
-from ..._base.integrations import list_classes
 from ..._databases.database import ENDED, NO_COMMIT
 from ..._databases.drivers import wrap_connection
 from ..._errors import Error
 from ..._steps.callers import AUTOCOMMIT, Caller, Hook
 from ..._steps.steps import IS_ASYNC, Steps, all_steps
 from .hooks import is_autocommit
-from .internals import call, has_begun, mute_after_commit, prepare_commit
+from .internals import call, has_begun, mute_after_commit, prepare_commit, unwrap_handle
 
 AT_END = "assent.callers"  # in Session.info
 NO_STEPS = (
@@ -38,10 +37,8 @@ def find_steps(session: Session) -> Steps:
 
 class SessionCaller(Caller):
     def __init__(self, handle: Any, steps: Steps | None) -> None:
-        is_scoped = {"scoped_session", "async_scoped_session"} & {name for _, name in list_classes(handle)}
-        target = handle() if is_scoped else handle
-        self._session = session = getattr(target, "sync_session", target)
-        self._is_async = session is not target
+        session, self._is_async = unwrap_handle(handle)
+        self._session = session
         if not isinstance(session, Session) or self._is_async == is_blocking.get():
             raise TypeError("decided_by takes a Session with Client, and an AsyncSession with AsyncClient")
         super().__init__(steps or find_steps(session), session)

@@ -10,6 +10,7 @@ import sqlalchemy
 from sqlalchemy import Connection, Engine, Pool, QueuePool, util
 from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
+from ..._base.integrations import list_classes
 from ..._base.methods import replace_method
 
 T = TypeVar("T")
@@ -30,6 +31,14 @@ def restore_connect(session: Session, transaction: SessionTransaction) -> None:
     """The replacement forms a cycle, which would leave the session to the garbage collector."""
     if "_connection_for_bind" in transaction.__dict__:
         del transaction._connection_for_bind
+
+
+def unwrap_handle(handle: Any) -> tuple[Any, bool]:
+    """Return the synchronous object behind a scoped or asynchronous one, and whether it is used with asyncio."""
+    is_scoped = any(name in ("scoped_session", "async_scoped_session") for _, name in list_classes(handle))
+    target = handle() if is_scoped else handle
+    inner = getattr(target, "sync_session", None) or getattr(target, "sync_connection", None)
+    return inner or target, inner is not None
 
 
 def has_begun(session: Session, connection: Connection) -> bool:

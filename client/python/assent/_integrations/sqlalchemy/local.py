@@ -31,6 +31,7 @@ from .internals import (
     mute_after_commit,
     mute_empty_commit,
     prepare_commit,
+    unwrap_handle,
 )
 from .rollbacks import has_pending_changes
 
@@ -335,10 +336,7 @@ class SessionLocal(ConnectionLocal):
 
 
 async def open_sqlalchemy(handle: Any) -> Local:
-    target = (
-        handle() if {"scoped_session", "async_scoped_session"} & {name for _, name in list_classes(handle)} else handle
-    )
-    target = getattr(target, "sync_session", None) or getattr(target, "sync_connection", None) or target
+    target, _ = unwrap_handle(handle)
     if not isinstance(target, Connection | Session):
         raise TypeError(f"SQLAlchemy's {type(handle).__name__} is not supported: pass a session or an open connection")
     if ("sqlalchemy", "ShardedSession") in list_classes(target):

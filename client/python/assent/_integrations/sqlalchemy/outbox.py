@@ -16,13 +16,12 @@ from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc,
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ..._base.blocking import is_blocking, run
-from ..._base.integrations import list_classes
 from ..._base.scope import log, warn_once
 from ..._databases.drivers import wrap_connection
 from ..._databases.local import enlisted
 from ..._errors import Error
 from ..._outbox.outbox import Pending
-from .internals import JOINED, autoflush, call, has_begun
+from .internals import JOINED, autoflush, call, has_begun, unwrap_handle
 
 # In Session.info, what its transaction has sent, by bind.  In Connection.info, a list of that for all its sessions.
 PENDING = "assent.outbox"
@@ -193,15 +192,12 @@ class SessionSender:
 
 
 async def open_session(handle: Any, resource: str) -> SessionSender:
-    is_scoped = {"scoped_session", "async_scoped_session"} & {name for _, name in list_classes(handle)}
-    target = handle() if is_scoped else handle
-    session = getattr(target, "sync_session", target)
+    session, is_async = unwrap_handle(handle)
     if not isinstance(session, Session):
         raise TypeError(
             f"SQLAlchemy's {type(handle).__name__} is not supported: pass a session, "
             "which in a mapper event is object_session(target)"
         )
-    is_async = session is not target
     if is_async == is_blocking.get():
         raise TypeError("a Session needs Outbox, and an AsyncSession needs AsyncOutbox")
     return await call(is_async, lambda: SessionSender(session, resource))
