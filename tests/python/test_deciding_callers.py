@@ -657,3 +657,41 @@ def test_a_session_that_ends_during_the_delegation_proves_no_commit(shop, proxy)
     with pytest.raises(assent.Error, match="failed or ended"):
         shop.run(shop.place)
     shop.verify(False)
+
+
+@for_kinds(BOTH)
+@pytest.mark.parametrize("caller", ["commits", "rolls back", "is XA", "calls through a service"])
+def test_the_other_writes_of_a_called_service_commit(shop, caller, caplog):
+    """The shop is the called service, and the stock calls it."""
+    async def write():
+        shop.handle = "steps" if shop.is_django else AsyncSession(shop.engine)
+        async with shop.enclose():
+            await shop.insert()
+        await shop.call(shop.saga, 10)
+
+    async def forward():
+        return shop.send(write).status_code
+
+    with assent.Client(shop.nodes, timeout=90) as client, orm.Session(shop.stock.engine) as session:
+        with create_http(shop.url) as shop.http, contextlib.suppress(KeyError):
+            with client.transaction(**{} if caller == "is XA" else {"decided_by": session}) as tx:
+                response = shop.stock.send(forward) if caller == "calls through a service" else shop.send(write)
+                assert (response.status_code, shop.has_order()) == ((500, False) if caller == "is XA" else (200, True))
+                caller == "commits" or fail(None)
+    shop.check(tx, *(("COMMITTED", 110) if caller == "commits" else ("ROLLED_BACK", 100)))
+    assert shop.has_order() == (caller != "is XA")
+    assert caller == "is XA" or not [record for record in caplog.records if record.name == "assent"]
+
+
+@for_kinds([f"{kind}-true" for kind in BOTH])
+def test_a_strict_service_refuses_its_other_writes(shop):
+    async def write():
+        shop.handle = "steps" if shop.is_django else AsyncSession(shop.engine)
+        async with shop.enclose():
+            await shop.insert()
+
+    with assent.Client(shop.nodes, timeout=90) as client, orm.Session(shop.stock.engine) as session:
+        with pytest.raises(assent.Error, match="would commit outside the caller's transaction"):
+            with create_http(shop.url) as shop.http, client.transaction(decided_by=session):
+                shop.send(write)
+    assert not shop.has_order()

@@ -419,6 +419,15 @@ def test_only_the_diagnostics_refuse_a_request_from_a_thread_without_the_context
     caller.check_rollback(125)
 
 
+@pytest.mark.parametrize("location", ["http://[bank/pay", "//[::1", "http://bank:port/"])
+def test_a_redirect_with_a_malformed_location_fails_the_transaction(client, location):
+    transport = httpx.MockTransport(lambda request: httpx.Response(307, headers={"Location": location}))
+    with create_http("http://bank", transport=transport) as http:
+        with pytest.raises(assent.Error, match="has responded with 307"), client.transaction():
+            with contextlib.suppress(httpx.RemoteProtocolError):  # as without assent
+                http.post("http://bank/pay")
+
+
 def test_other_hosts_get_no_header(client):
     seen = {}
 

@@ -28,6 +28,7 @@ from .._transactions.global_block import run_global
 from .._transactions.lock_waits import LockWatch
 from .._transactions.transaction import AsyncTransaction, BaseTransaction, Transaction
 from .propagation import (
+    DECIDER_HEADER,
     NOT_FOUND,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
@@ -116,6 +117,9 @@ class JoinedRequest:
                 tx = self.tx = await stack.enter_async_context(block)
                 self.scope = tx._scope
                 await join(tx, stack, after)
+                tx._is_decided_by_caller = self.request.headers.get(DECIDER_HEADER) == "caller"
+                if tx._is_decided_by_caller and not tx._members and not self._is_strict:
+                    tx._scope.is_strict = tx._scope._watches = False  # only its steps are undone
                 if tx._members:
                     watch = self.watch = LockWatch(transport, tx.xid, tx._scope)
                     for _, resource, local in tx._members:

@@ -18,6 +18,7 @@ from .._errors import Error, OutcomeUnknown
 from .._protocol.cluster import IDENTITY_HEADER
 from .._transactions.transaction import BaseTransaction
 from .propagation import (
+    DECIDER_HEADER,
     KEEPS_METHOD,
     NOT_FOUND,
     NOT_MODIFIED,
@@ -150,7 +151,7 @@ class ServiceCall:
         ):
             failure += ", and seems to lead to a login page"
         elif (status == 401 or location) and not vote and not refusal:
-            with contextlib.suppress(Error, httpx.InvalidURL):
+            with contextlib.suppress(Error, ValueError, httpx.InvalidURL):
                 awaited = [one.identify(location) for one in ([self._message] if location else self.attempts)]
                 if await self._tx._bar_child(self.xid):
                     self._tx._expect_vote(self, UNREPEATED.format(failure))
@@ -219,8 +220,8 @@ class Services:
         """Add the headers of a request that joins."""
         method, url, headers, _ = message
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
-            headers.pop(IDENTITY_HEADER, None)
-            headers.pop(TABLES_HEADER, None)
+            for name in IDENTITY_HEADER, TABLES_HEADER, DECIDER_HEADER:
+                headers.pop(name, None)
         is_listed = any(is_within(url, service) for service in self._urls)
         report_event("request", message, is_listed)
         if (tx := get_transaction()) is None:
@@ -243,4 +244,6 @@ class Services:
         headers.update(tx._tables.format_header())
         if tx._cluster:
             headers[IDENTITY_HEADER] = tx._cluster
+        if tx._is_decided_by_caller:
+            headers[DECIDER_HEADER] = "caller"
         return call

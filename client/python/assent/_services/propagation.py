@@ -12,6 +12,7 @@ from .._base.scope import warn_once
 from .._errors import Refused
 
 TRANSACTION_HEADER = "Assent-Transaction"
+DECIDER_HEADER = "Assent-Decided-By"
 VOTE_HEADER = "Assent-Vote"
 REFUSAL_HEADER = "Assent-Refusal"
 OUTSIDE_HEADER = "Assent-Outside-Write"
@@ -127,4 +128,7 @@ def names_path(location: str, paths: Collection[str], query: str = "") -> bool:
 
 def keeps_path(location: str, paths: Collection[str]) -> bool:
     """Whether a redirect at most adds or removes a trailing slash."""
-    return unquote(urlsplit(location).path).rstrip("/") in {path.rstrip("/") for path in paths}
+    try:
+        return unquote(urlsplit(location).path).rstrip("/") in {path.rstrip("/") for path in paths}
+    except ValueError:  # it is not a URL
+        return False

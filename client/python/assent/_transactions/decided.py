@@ -53,6 +53,7 @@ class DecidedTransaction(DeferredTransaction):
         self._fields = fields | {"mode": "TCC", "xid": fields.get("xid") or draw_xid()}
         super().__init__(transport, self._fields | {"status": "ACTIVE", "reason": ""}, None, caller.steps._table, role)
         self._caller, self._wait, self._lock = caller, wait, threading.Lock()
+        self._is_decided_by_caller = True
         self._scope.effects, self._scope.markers, self._scope.savepoints = ([],), ([],), {}
         self._scope.refuses_suspicions = True
 

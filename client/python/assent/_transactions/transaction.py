@@ -125,6 +125,7 @@ class BaseTransaction:
         self._late_hooks: list[Callable[[], None]] = []  # of a joined request
         self._is_open = True
         self._outer, self._is_nested = role.outer, role.is_nested
+        self._is_decided_by_caller: bool = role.outer is not None and role.outer._is_decided_by_caller
         # The work of TCC is undone by its cancels, wherever it is written.
         self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
         self._tables: Tables = Tables() if role.outer is None else role.outer._tables
