@@ -305,7 +305,8 @@ def test_a_transaction_that_the_driver_has_not_noticed_is_refused(server, connec
 @pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
 @pytest.mark.parametrize("way", ["view", "columns"])
 @pytest.mark.parametrize("change, error", [
-    ("comment ''", ""), ("drop primary key", "lacks its primary key"), ("engine = MEMORY", "an engine without transactions"),
+    ("comment ''", ""), ("drop primary key", "lacks its primary key"),
+    ("drop column result, engine = MEMORY", "an engine without transactions"),
     ("drop primary key, add primary key (xid, branch, create_time)", "lacks its primary key")])
 def test_a_table_whose_definition_is_hidden_is_probed(server, way, change, error):
     table, user, columns = f"hidden_{server.account}", f"u{server.account}", "(xid, branch, state, token, calls, update_time)"

@@ -8,6 +8,7 @@ from ._base.scope import accept_warnings, outside
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
 from ._outbox.outbox import AsyncOutbox, Outbox
 from ._participants.guard import AsyncGuard, Guard
+from ._participants.step_messages import StepCall
 from ._protocol.state import State
 from ._steps.steps import Steps, get_step_id
 from ._transactions.client import AsyncClient, Branch, Client, Step, VectorStamp
@@ -35,6 +36,7 @@ __all__ = [
     "Request",
     "State",
     "Step",
+    "StepCall",
     "Steps",
     "Transaction",
     "VectorStamp",

@@ -46,6 +46,16 @@ def call_application(function: Callable[[], T]) -> T:
         is_blocking.reset(previous)
 
 
+async def call_function(function: Callable[[], Any], remedy: str) -> Any:
+    """Call the application's function of either kind.  `remedy` names the API that takes an async one."""
+    if not is_blocking.get():
+        return await resolve(function())
+    if hasattr(type(result := call_application(function)), "__await__"):
+        getattr(result, "close", int)()
+        raise TypeError(f"an async function needs {remedy}")
+    return result
+
+
 def is_in_event_loop() -> bool:
     try:
         asyncio.get_running_loop()

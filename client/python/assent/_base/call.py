@@ -83,7 +83,7 @@ def list_targets(request: Request) -> set[str]:
     return targets
 
 
-def verify_signature(request: Request, keys: Sequence[bytes]) -> None:
+def verify_signature(request: Request, keys: Sequence[bytes], may_be_old: bool = False) -> None:
     headers = read_headers(request)
     parts = dict(part.partition("=")[::2] for part in headers.get("signature", "").split(","))
     signed_ms, given = parts.get("t", ""), parts.get("v3", "")
@@ -98,7 +98,7 @@ def verify_signature(request: Request, keys: Sequence[bytes]) -> None:
     digests = (hmac.new(key, text, hashlib.sha256).hexdigest() for text in texts for key in keys)
     if not any(hmac.compare_digest(digest, given) for digest in digests):
         raise Refused("Assent-Signature does not match: check the key, and that no proxy rewrites the path", 401)
-    if abs(time.time() * 1000 - int(signed_ms)) >= SIGNATURE_AGE_MS_MAX:
+    if not may_be_old and abs(time.time() * 1000 - int(signed_ms)) >= SIGNATURE_AGE_MS_MAX:
         raise Refused("the time of Assent-Signature is more than five minutes from this clock", 401)
 
 

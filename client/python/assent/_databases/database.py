@@ -92,6 +92,7 @@ class Database:
     FOR_UPDATE: ClassVar[str] = " for update"
     NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
     NOW: ClassVar[str]
+    TEXT: ClassVar[str] = "text"  # the type of the column `result`
     MARK: ClassVar[str] = "savepoint assent_work"
     UNMARK: ClassVar[str] = "release savepoint assent_work"
     KINDS: ClassVar[tuple[str, ...]] = ()  # of the resources at which it can be a branch

@@ -39,7 +39,7 @@ class MySql(Database):
     CREATE = (
         "(xid varchar(128) not null, branch varchar(128) not null, state smallint not null, token bigint not null, "
         "calls int not null default 1, create_time datetime(6) not null default now(6), "
-        "update_time datetime(6) not null default now(6), primary key (xid, branch)) "
+        "update_time datetime(6) not null default now(6), result mediumtext, primary key (xid, branch)) "
         "engine=InnoDB default charset=utf8mb4"
     )
     UPSERT = (
@@ -48,6 +48,7 @@ class MySql(Database):
     COUNTS_ROWS = True
     NO_SNAPSHOT = " lock in share mode"
     NOW = "now(6)"
+    TEXT = "mediumtext"
     KINDS = ("mariadb", "mysql")
     SAVE_WAIT = "@assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout"
     LIMIT_WAIT = (

@@ -37,7 +37,7 @@ class PostgreSql(Database):
     CREATE = (
         "(xid varchar(128), branch varchar(128), state smallint not null, token bigint not null, "
         "calls integer not null default 1, create_time timestamp with time zone not null default now(), "
-        "update_time timestamp with time zone not null default now(), primary key (xid, branch))"
+        "update_time timestamp with time zone not null default now(), result text, primary key (xid, branch))"
     )
     # With an asynchronous commit, a crash of the server would lose work that has been reported as done.
     DURABLE = (

@@ -4,8 +4,9 @@ import contextlib
 import re
 import secrets
 import time
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from .._base import json as _json
 from .._base.call import Call, make_scoped_key, parse_begin_token
 from .._base.scope import warn_once
 from .._errors import Error
@@ -63,6 +64,7 @@ NO_MATCHING_KEY = "42P10"
 NO_TRANSACTIONS = "the table {} has an engine without transactions: convert it to InnoDB"
 ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
 ER_TABLE_ACCESS_DENIED = 1142
+MISSING_COLUMN = "42703", 1054, "SQLITE_ERROR"
 CHECK_SECONDS = 60.0  # a migration may change the table while the service runs
 
 checked_tables: dict[tuple[object, object, str], float] = {}  # by database and table: the time of its last check
@@ -163,6 +165,11 @@ class Rows:
         self._is_shared = False  # the state is in the plain row, the token in the scoped row
         self._needs_probe = False  # the table's definition is hidden
 
+    @property
+    def _state_key(self) -> str:
+        """Of the row that has the branch's state."""
+        return self._call.xid if self._is_shared else self._key
+
     async def mark_unfinished(self) -> None:
         """Record that the branch's last work may be incomplete."""
         await lock_sqlite(self._database, self._table)
@@ -222,18 +229,42 @@ class Rows:
         """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
         if self._state >= 0:
             return await self.is_unchanged()
-        return await self._replace_state(self._call.xid if self._is_shared else self._key, self._state, -self._state)
+        return await self._replace_state(self._state_key, self._state, -self._state)
 
     async def is_unchanged(self) -> bool:
         """Whether the rows of `enter()` have not been rolled back."""
-        found = await self._select(self._call.xid if self._is_shared else self._key)
+        found = await self._select(self._state_key)
         return found is not None and found[0] == self._state
 
     async def read_version(self, database: Database) -> tuple[int, object]:
         """Without a lock: the state of the row that `enter()` has written, or 0, and the time of its last change."""
         sql = f"select state, update_time from {self._table} where xid = ? and branch = ?"
-        row = await database.execute(sql, self._call.xid if self._is_shared else self._key, self._call.branch)
+        row = await database.execute(sql, self._state_key, self._call.branch)
         return (0, None) if row is None else (int(row[0]), row[1])
+
+    async def record_refusal(self) -> None:
+        """In place of `finish()`.  Only an action with a larger token then runs."""
+        await self._replace_state(self._state_key, self._state, RETRIABLE)
+
+    def is_refused(self) -> bool:
+        return self._state == RETRIABLE
+
+    async def write_result(self, text: str) -> None:
+        sql = f"update {self._table} set result = ? where xid = ? and branch = ?"
+        try:
+            await self._database.execute(sql, text, self._state_key, self._call.branch)
+        except Exception as error:
+            if read_error_code(error) not in MISSING_COLUMN:
+                raise
+            remedy = f"alter table {self._table} add column result {self._database.TEXT}"
+            raise Error("INVALID", f"the guard's table cannot store the result of a step: run {remedy}") from error
+
+    async def read_result(self) -> Any:
+        """In a table without that column, the name refers to the outer query."""
+        value = "cast(result as binary)" if "mysql" in self._database.KINDS else "result"  # in any character set
+        sql = f"select (select {value} from {self._table} where xid = ? and branch = ?) from (select null as result) r"
+        row = await self._database.execute(sql, self._state_key, self._call.branch)
+        return _json.decode(row[0]) if row and row[0] else None
 
     def describe_unfinished(self, state: int) -> Error:
         return Error(

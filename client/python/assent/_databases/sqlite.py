@@ -11,7 +11,7 @@ class Sqlite(Database):
     CREATE = (
         "(xid text not null, branch text not null, state integer not null, token integer not null, "
         "calls integer not null default 1, create_time text not null default current_timestamp, "
-        "update_time text not null default current_timestamp, primary key (xid, branch))"
+        "update_time text not null default current_timestamp, result text, primary key (xid, branch))"
     )
     FOR_UPDATE = ""  # the transaction holds the write lock from its start
     NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now')"

@@ -4,22 +4,26 @@ import codecs
 import dataclasses
 import functools
 import re
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
+from typing import TYPE_CHECKING
 
 from .._base.blocking import make_blocking, make_blocking_context
 from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_signature
 from .._base.handler import current_handler
 from .._base.inspection import Strict, check_strict
 from .._base.integrations import install_integrations
-from .._base.scope import warn_once
+from .._base.scope import log, warn_once
 from .._base.single_use import make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
 from .._databases.rows import FIRST_STATES
 from .._errors import Error, Refused
+from .._protocol.requests import post_acknowledgement
 from .guarded_block import REFUSALS, GuardedBlock, record_contradiction, run_transaction
+from .step_messages import Effect, Headers, parse_step, run_step
 
-Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
+if TYPE_CHECKING:
+    from .._transactions.client import BaseClient
 
 KEY_BYTES_MIN = 16
 UTF16_ASCII = rb"\xff\xfe([ -~\t\r\n]\0)*|\xfe\xff(\0[ -~\t\r\n])*"
@@ -177,6 +181,40 @@ class AsyncGuard(BaseGuard):
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
             yield verdict == "RUN"
 
+    async def handle_step(
+        self,
+        connection: object,
+        headers: Headers,
+        body: bytes | str | None,
+        *,
+        client: "BaseClient",
+        action: Effect | None = None,
+        compensate: Effect | None = None,
+    ) -> None:
+        """Run the step of a saga that a broker has delivered, commit it, and acknowledge it to the cluster.
+
+        The effect gets a `StepCall`, and runs at most once, as the block of `enter()` would.  The action may return a
+        result for JSON, or raise `Refused` to fail.  Acknowledge the message to the broker if this method returns.
+        It raises `Refused` itself for a message that is no step, or lacks a valid signature.
+        """
+        call, transport = parse_step(headers, body, self._keys), client._transport.adapt()
+        if (effect := {"action": action, "compensate": compensate}.get(call.op)) is None:
+            raise Refused(f"handle_step() has no function for the operation {call.op!r}", 400)
+        if call.namespace != transport.namespace:
+            raise Refused(f"the step needs a client of the namespace {call.namespace!r}", 400)
+        block = GuardedBlock(await open_local(connection), self._table, call)
+        block.is_delivered = True
+        opened = block.local.database.connection if is_connector(connection) else connection
+        outcome = await run_step(block, self._strict, dataclasses.replace(call, first=True, connection=opened), effect)
+        try:
+            if outcome is not None:
+                await post_acknowledgement(transport, call, **outcome)
+        except Error as error:
+            if error.code == "CONFLICT":
+                log.warning("branch %r of %r was settled before its acknowledgement: %s", call.branch, call.xid, error)
+            elif error.code != "TXN_DECIDED":  # a compensation then follows if one is due
+                raise
+
 
 class Guard(BaseGuard):
     """Makes a participant idempotent, and admits only calls that the nodes have signed.  Threads may share it."""
@@ -184,3 +222,4 @@ class Guard(BaseGuard):
     create_table = make_blocking(AsyncGuard.create_table)
     enter = make_blocking_context(AsyncGuard.enter)
     consume = make_blocking_context(AsyncGuard.consume)
+    handle_step = make_blocking(AsyncGuard.handle_step)

@@ -193,9 +193,9 @@ class GuardedBlock:
             if self.call.op == "query" or local.may_stop_loop:
                 await local.database.limit_lock_wait()
             self.call = self.call if self.register is None else await self.register()
-            self._rows = Rows(local.database, self.table, self.call)
-            verdict, earlier_writes = await self._rows.enter(), None
-            reported, self.stored_token = verdict, self._rows.stored_token
+            self.rows = Rows(local.database, self.table, self.call)
+            verdict, earlier_writes = await self.rows.enter(), None
+            reported, self.stored_token = verdict, self.rows.stored_token
             if verdict == "EMPTY" and self.keeps_empty_work:
                 verdict = "RUN"
             scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)
@@ -309,7 +309,7 @@ class GuardedBlock:
                 warn_once(ENDED_EARLY)
             return
         with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
-            database.has_kept_writes |= not (await self._rows.is_unchanged() or await database.has_only_aborted())
+            database.has_kept_writes |= not (await self.rows.is_unchanged() or await database.has_only_aborted())
 
     async def _finish(self, verdict: str) -> None:
         database = self.local.database
@@ -318,7 +318,7 @@ class GuardedBlock:
         if verdict != "RUN":
             warn_once(NOT_DISCARDED)
         has_transaction = await database.has_transaction()
-        if not await finish_rows(self.local, self._rows):
+        if not await finish_rows(self.local, self.rows):
             self._may_have_escaped = not has_transaction and not await database.has_only_aborted()
             raise Error("CONFLICT", f"{ENDED}; {ABORTED}" if database.has_aborted else ENDED)
 
@@ -354,7 +354,7 @@ class GuardedBlock:
         try:
             with shield():
                 async with run_alone(local.handle) as database:
-                    state, time = await self._rows.read_version(database)
+                    state, time = await self.rows.read_version(database)
                     is_own = self._is_held and local.database.may_have_committed and self._row_time in (None, time)
                     if state == TRIED and is_own:  # and not that of a repetition, which may have waited for its lock
                         await Rows(database, self.table, self.call).mark_unfinished()
@@ -364,7 +364,7 @@ class GuardedBlock:
                 return
             raise
         if state < 0:
-            raise self._rows.describe_unfinished(state)
+            raise self.rows.describe_unfinished(state)
 
     async def _await_response(self, handler: Handler) -> None:
         """Commit now, or leave that to the response."""
@@ -412,13 +412,13 @@ class GuardedBlock:
         if self._is_refused and self._is_held and self.call.op == "action" and self.local.may_have_ended():
             database.may_have_committed = True
             with contextlib.suppress(Exception):  # its transaction has failed, or it is closed
-                state, self._row_time = await self._rows.read_version(database)
+                state, self._row_time = await self.rows.read_version(database)
                 database.may_have_committed = state != 0
 
     async def _check_held_rows(self) -> None:
         database, cause = self.local.database, None
         try:
-            if await self._rows.is_unchanged():
+            if await self.rows.is_unchanged():
                 return
         except Exception as error:
             if database.is_closed():
@@ -426,7 +426,7 @@ class GuardedBlock:
             cause = error
             with contextlib.suppress(Exception):  # a later transaction may have failed, after the handler's commit
                 await database.execute("rollback")
-                if await self._rows.is_unchanged():
+                if await self.rows.is_unchanged():
                     return
         raise Error("CONFLICT", HIDDEN_TABLE if cause and is_missing_table(cause) else ENDED_LATER) from cause
 

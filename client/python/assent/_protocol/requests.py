@@ -8,6 +8,7 @@ from typing import Any
 
 from .._base import json as _json
 from .._base.blocking import shield
+from .._base.call import Call
 from .._base.scope import log
 from .._errors import AlreadyCommitted, Error, OutcomeUnknown
 from .state import State, fetch_state, limit_wait_ms, parse_state
@@ -22,6 +23,26 @@ REASON_CHARACTERS_MAX = 500
 def draw_xid() -> str:
     """Increasing xids keep the indexes of guard rows compact."""
     return f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
+
+
+def format_reason(reason: str) -> str:
+    return "".join(character if character.isprintable() else "?" for character in reason[:REASON_CHARACTERS_MAX])
+
+
+async def post_acknowledgement(
+    transport: Transport, step: Call, result: object = None, error: str | None = None
+) -> None:
+    """Clusters below feature level 28 know neither `op` nor `incarnation`."""
+    await transport.post(
+        "transaction/acknowledge",
+        xid=step.xid,
+        branch=step.branch,
+        op=None if step.op == "action" else step.op,
+        incarnation=step.incarnation or None,
+        outcome="success" if error is None else "failure",
+        error=format_reason(error) if error else None,
+        result=result,
+    )
 
 
 async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
@@ -91,7 +112,7 @@ async def post_report(
 
 async def report_heuristic(transport: Transport, xid: str, reason: str, wait: float) -> State | None:
     """Roll back, and record that work may have been committed.  None if the cluster has not accepted that."""
-    text = "".join(character if character.isprintable() else "?" for character in reason[:REASON_CHARACTERS_MAX])
+    text = format_reason(reason)
     fields = _json.name_fields(xid=xid, reason=text, outcome="HEURISTIC", wait_ms=limit_wait_ms(wait))
     with contextlib.suppress(Error, OutcomeUnknown), shield():  # nodes before 0.4 refuse the field
         return parse_state(await transport.request("POST", "transaction/rollback", fields, timeout=REPORT_SECONDS))

@@ -2,11 +2,12 @@
 
 import contextlib
 import copy
+import functools
 import secrets
 from collections.abc import Callable
 from typing import Any, cast
 
-from .._base.blocking import call_application, is_blocking, resolve, run
+from .._base.blocking import call_function, run
 from .._base.call import Call
 from .._databases.savepoints import check_losses
 from .._errors import Error
@@ -20,6 +21,8 @@ SHARED = (
     "in a TestCase, the caller's rollback would also undo this step, so that its compensation is not tested: use "
     "TransactionTestCase"
 )
+
+call = functools.partial(call_function, remedy="check_steps_async()")
 
 
 class SimulatedFailure(Exception):
@@ -112,15 +115,6 @@ class TrialCaller(DecidedTransaction):
         if self._has_steps and self._trial._fault == REFUSAL:
             self._trial.has_refused = True
             raise Error("TXN_DECIDED", "check_steps() rolls this transaction back")
-
-
-async def call(function: Callable[[], Any]) -> Any:
-    if not is_blocking.get():
-        return await resolve(function())
-    if hasattr(result := call_application(function), "__await__"):
-        getattr(result, "close", int)()
-        raise TypeError("an async function needs check_steps_async()")
-    return result
 
 
 async def finish(execution: Execution, op: str) -> None:

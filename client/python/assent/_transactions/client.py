@@ -21,7 +21,7 @@ from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
 from .._errors import Error, OutcomeUnknown, note_interruption
 from .._participants.guarded_block import query_outcome, run_guarded
-from .._protocol.requests import begin_new, check_urls, draw_xid, report
+from .._protocol.requests import begin_new, check_urls, draw_xid, post_acknowledgement, report
 from .._protocol.state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from .._protocol.transport import Token, Trace, Transport, quote
 from .decided import run_decided
@@ -277,6 +277,20 @@ class AsyncClient(BaseClient):
         deadline = time.monotonic() + wait
         return await await_end(self._transport, await fetch_state(self._transport, xid), deadline)
 
+    async def acknowledge(
+        self,
+        xid: str,
+        branch: str,
+        *,
+        result: object = None,
+        error: str | None = None,
+        op: str = "action",
+        incarnation: str = "",
+    ) -> None:
+        """Report the end of a step that has `acknowledge_ms`: its failure with `error`, and otherwise its success."""
+        step = Call(xid=xid, branch=branch, op=op, incarnation=incarnation)
+        await post_acknowledgement(self._transport, step, result, error)
+
     async def lamport(self, clock: str = "default", *, received: int | None = None) -> int:
         """Advance a Lamport clock, beyond `received` if it is given."""
         path = "lamport/tick" if received is None else "lamport/sync"
@@ -334,6 +348,7 @@ class Client(BaseClient):
     message = make_blocking(AsyncClient.message)
     message_on_commit = make_blocking_context(AsyncClient.message_on_commit)
     state = make_blocking(AsyncClient.state)
+    acknowledge = make_blocking(AsyncClient.acknowledge)
     lamport = make_blocking(AsyncClient.lamport)
     vector = make_blocking(AsyncClient.vector)
     timestamp = make_blocking(AsyncClient.timestamp)
