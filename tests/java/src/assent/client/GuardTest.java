@@ -228,7 +228,7 @@ class GuardTest {
             statement.execute("create or replace database hidden");
             connection.setCatalog("hidden");
             statement.execute(GuardRows.createTableSql(connection).replace("assent_branch", "real_rows"));
-            statement.execute("alter table real_rows " + change);
+            statement.execute("alter table real_rows drop column result, " + change);
             statement.execute("create view assent_branch as select * from real_rows");
             Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
             if (error.isEmpty()) {

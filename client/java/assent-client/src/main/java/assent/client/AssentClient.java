@@ -130,6 +130,44 @@ public final class AssentClient {
         return new TransactionState(get("/transaction/status/" + encode(xid)));
     }
 
+    /**
+     * Reports that the action of a step with {@code acknowledgeMs} has succeeded. Call it after that work has committed.
+     *
+     * @param result for later steps and the compensation, or null
+     */
+    public void acknowledge(String xid, String branch, Object result) {
+        postAcknowledgement(new Call(namespace, xid, "", branch, "action", 0), "success", "result", result);
+    }
+
+    /** Reports that such an action has had no effect, and never will. */
+    public void acknowledgeFailure(String xid, String branch, String error) {
+        postAcknowledgement(new Call(namespace, xid, "", branch, "action", 0), "failure", "error", error);
+    }
+
+    /** Reports the success of an action or a compensation to the incarnation that has sent it. Needs feature level 28. */
+    public void acknowledge(Call call, Object result) {
+        postAcknowledgement(call, "success", "result", result);
+    }
+
+    /** Reports its failure. A compensation is then sent again. */
+    public void acknowledgeFailure(Call call, String error) {
+        postAcknowledgement(call, "failure", "error", error);
+    }
+
+    private void postAcknowledgement(Call call, String outcome, String field, Object value) {
+        checkNamespace(call);
+        post("/transaction/acknowledge", Json.object("xid", call.xid(), "branch", call.branch(), "outcome", outcome, field, value,
+                "op", call.op().equals("action") ? null : call.op(),
+                "incarnation", call.incarnation().isEmpty() ? null : call.incarnation()), null);
+    }
+
+    void checkNamespace(Call call) {
+        if (!call.namespace().equals(namespace)) {
+            throw new IllegalArgumentException("the step is of the namespace '" + call.namespace() + "', but the client uses '"
+                    + namespace + "'");
+        }
+    }
+
     /** Reads any route below {@code /api/v1}; {@code path} is percent-encoded and may have a query. */
     public JsonNode get(String path) {
         return transport.send("GET", path, null, null, false, findXid(path));

@@ -14,8 +14,10 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
@@ -28,9 +30,9 @@ import javax.sql.DataSource;
  * {@code JdbcTemplate}, JPA and {@code @Transactional} methods.
  */
 public final class Guard {
+    static final System.Logger LOG = System.getLogger("assent.client");
     private static final String FIND_HIDDEN_TABLE = "select nspname from pg_catalog.pg_class c join pg_catalog.pg_namespace n "
             + "on n.oid = relnamespace where c.oid = pg_catalog.to_regclass('assent_branch') and nspname <> current_schema()";
-    private static final System.Logger LOG = System.getLogger("assent.client");
     /** The cluster's ids are UUIDs of version 8. */
     private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
     private static final Runnable NOTHING = () -> { };
@@ -64,6 +66,13 @@ public final class Guard {
         public Refusal(String message) {
             super(message);
         }
+    }
+
+    /** Follows the entry of a call, within its transaction. */
+    interface RowsReader {
+        RowsReader NONE = (rows, verdict) -> { };
+
+        void read(GuardRows rows, Verdict verdict) throws SQLException;
     }
 
     private Guard(DataSource dataSource, List<byte[]> keys) {
@@ -147,7 +156,7 @@ public final class Guard {
             return answerQuery(call);
         }
         try {
-            Verdict verdict = runRequest(call, effect, Objects.hash(target, Arrays.hashCode(body)));
+            Verdict verdict = runRequest(call, effect, Objects.hash(target, Arrays.hashCode(body)), RowsReader.NONE);
             if (verdict == Verdict.CONFLICT) {
                 LOG.log(Level.ERROR, "Branch {0} of {1} got both a confirm and a cancel", call.branch(), call.xid());
             }
@@ -159,17 +168,49 @@ public final class Guard {
     }
 
     /** After a refusal during the commit, only the guard rows show whether any work has stayed. */
-    private Verdict runRequest(Call call, Effect effect, int requestHash) throws SQLException {
+    Verdict runRequest(Call call, Effect effect, int requestHash, RowsReader reader) throws SQLException {
         try {
-            return run(call, effect, requestHash, NOTHING);
+            return run(call, effect, requestHash, reader, NOTHING);
         } catch (SQLException e) {
             if (!(e.getCause() instanceof Refusal refusal) || LocalTransaction.isOfCallback(e)) {
                 throw e;
             }
             return run(call, (connection, same) -> {
                 throw refusal;
-            }, requestHash, NOTHING);
+            }, requestHash, reader, NOTHING);
         }
+    }
+
+    /**
+     * Handles the step of a saga that a broker has delivered: verifies the message, runs the effect as {@link #handle} does, and
+     * acknowledges after the commit. A repetition only acknowledges again, with the stored result. If this returns, the message
+     * is finished; after an exception, let the broker deliver it again. Either function may be null.
+     *
+     * @param headers returns a header by its name as text or bytes, or null
+     * @param body a {@code byte[]} or {@code String}, as it has arrived
+     * @throws IllegalArgumentException before any work, if the message is no step, lacks a valid signature, is of another
+     *     namespace than the client, or has no function
+     */
+    public void handleStep(AssentClient client, Function<String, ?> headers, Object body, StepCall.Action action,
+            StepCall.Compensation compensation) throws SQLException {
+        new StepDelivery(keys, ignoreCase(StepDelivery.decodeHeaders(headers)), StepDelivery.encodeBody(body))
+                .handle(this, client, action, compensation);
+    }
+
+    /** The same with the map of Spring's {@code @Headers}. */
+    public void handleStep(AssentClient client, Map<String, ?> headers, Object body, StepCall.Action action,
+            StepCall.Compensation compensation) throws SQLException {
+        handleStep(client, headers::get, body, action, compensation);
+    }
+
+    /** Keeps the copies of a refused action from running. One may have succeeded since the rollback, as the verdict then says. */
+    Verdict recordRefusal(Call call, RowsReader reader) throws SQLException {
+        return LocalTransaction.run(dataSource, (connection, fenced) -> {
+            GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
+            Verdict verdict = rows.enterRefused();
+            reader.read(rows, verdict);
+            return verdict;
+        });
     }
 
     /** Whether the cluster has recently signed this request with the key, for code that uses {@link #enter}. */
@@ -267,24 +308,26 @@ public final class Guard {
     }
 
     Verdict run(Call call, Effect effect) throws SQLException {
-        return run(call, effect, 0, NOTHING);
+        return run(call, effect, 0, RowsReader.NONE, NOTHING);
     }
 
     /** {@code beforeCommit} follows the last statement of work that has succeeded, unless JTA commits it. */
-    Verdict run(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
+    Verdict run(Call call, Effect effect, int requestHash, RowsReader reader, Runnable beforeCommit) throws SQLException {
         Running outer = WaitingMessages.swapCall(null);
         try {
-            return runTransaction(call, effect, requestHash, beforeCommit);
+            return runTransaction(call, effect, requestHash, reader, beforeCommit);
         } finally {
             WaitingMessages.swapCall(outer);
         }
     }
 
-    private Verdict runTransaction(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
+    private Verdict runTransaction(Call call, Effect effect, int requestHash, RowsReader reader, Runnable beforeCommit)
+            throws SQLException {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             WaitingMessages.swapCall(new Running(call, connection));
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
             Verdict verdict = reportEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
+            reader.read(rows, verdict);
             if (verdict == Verdict.RUN) {
                 try {
                     effect.apply(connection, call);

@@ -33,7 +33,7 @@ final class GuardRows {
     private static final int TOMBSTONE = 4;
     private static final int SHARED = 5;
     private static final int UNBOUND = 6;
-    /** Another guard has recorded the refusal of a try. */
+    /** A try or action has been refused. This guard records that only for a broker's message. */
     private static final int RETRIABLE = 7;
     /** The token of a plain row that a transaction has claimed. */
     private static final long CLAIMED = 1;
@@ -117,7 +117,8 @@ final class GuardRows {
         boolean mariadb = connection.getMetaData().getDatabaseProductVersion().contains("MariaDB");
         return "create table if not exists assent_branch (xid varchar(128) not null, branch varchar(128) not null, "
                 + "state smallint not null, token bigint not null, calls integer not null default 1, "
-                + "create_time " + time + ", update_time " + time + ", primary key (xid, branch))"
+                + "create_time " + time + ", update_time " + time
+                + ", result " + (postgresql ? "text" : "mediumtext") + ", primary key (xid, branch))"
                 + (postgresql ? "" : " engine=InnoDB default charset=utf8mb4 collate="
                         + (mariadb ? "utf8mb4_nopad_bin" : "utf8mb4_0900_bin"));
     }
@@ -168,6 +169,52 @@ final class GuardRows {
         }
     }
 
+    /** The column {@code xid} of the row that holds the branch's state. */
+    private String findStateKey() {
+        return shared || scopedKey == null ? call.xid() : scopedKey;
+    }
+
+    /** Like {@link #enter}, but an action that could run is recorded as refused instead. */
+    Verdict enterRefused() throws SQLException {
+        Verdict verdict = enter();
+        if (verdict != Verdict.RUN) {
+            return verdict;
+        }
+        replaceState(TRIED, RETRIABLE, "");
+        row = new Row(RETRIABLE, call.token(), true, null);
+        return Verdict.LATE;
+    }
+
+    /** After the verdict {@code LATE}: whether a refusal is its reason, and not a compensation. */
+    boolean isRefused() {
+        return row.state == RETRIABLE;
+    }
+
+    /** Null if there is none. A table of an earlier version lacks the column. */
+    String readResult() throws SQLException {
+        return run(statement -> {
+            ResultSet found = statement.getResultSet();
+            for (int column = found.next() ? found.getMetaData().getColumnCount() : 0; column > 0; column--) {
+                if (found.getMetaData().getColumnName(column).equalsIgnoreCase("result")) {
+                    return found.getString(column);
+                }
+            }
+            return null;
+        }, "select * from assent_branch where xid = ? and branch = ? for update", findStateKey(), call.branch());
+    }
+
+    void storeResult(String json) throws SQLException {
+        try {
+            if (run(PreparedStatement::getUpdateCount, "update assent_branch set result = ? where xid = ? and branch = ?",
+                    json, findStateKey(), call.branch()) != 1) {
+                throw new SQLException("the action has rolled back its transaction, or has switched to another schema");
+            }
+        } catch (SQLException e) {
+            throw !String.valueOf(e.getSQLState()).matches("42703|42S22") ? e : new SQLException("a step's result needs a "
+                    + "column. Run: alter table assent_branch add column result " + (postgresql ? "text" : "mediumtext"), e);
+        }
+    }
+
     /** If the branch has not committed, this leaves a tombstone so that it never will. */
     boolean hasCommitted() throws SQLException {
         lock(TOMBSTONE);
@@ -196,7 +243,7 @@ final class GuardRows {
         Row found;
         try {
             found = execute("select state, token, 2 from assent_branch where xid = ? and branch = ? and state < 0",
-                    shared || scopedKey == null ? call.xid() : scopedKey, call.branch());
+                    findStateKey(), call.branch());
         } catch (SQLException e) {
             if (e.getSQLState() == null || !e.getSQLState().matches("42...|22...")) {
                 throw e;
@@ -278,7 +325,7 @@ final class GuardRows {
     private boolean replaceState(int expected, int state, String condition) throws SQLException {
         return run(PreparedStatement::getUpdateCount, "update assent_branch set state = ?, update_time = current_timestamp(6) "
                 + "where xid = ? and branch = ? and state = ?" + condition, state,
-                shared || scopedKey == null ? call.xid() : scopedKey, call.branch(), expected) == 1;
+                findStateKey(), call.branch(), expected) == 1;
     }
 
     private void lock(int first) throws SQLException {

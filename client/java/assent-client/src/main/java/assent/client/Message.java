@@ -61,7 +61,7 @@ public final class Message {
         }
         AtomicBoolean isCommitting = new AtomicBoolean();
         try {
-            if (!guard.run(call, work, 0, () -> isCommitting.set(true)).isSuccess()) {
+            if (!guard.run(call, work, 0, Guard.RowsReader.NONE,  () -> isCommitting.set(true)).isSuccess()) {
                 throw new AssentException("TXN_DECIDED", "the message " + xid + " has been given up", null);
             }
         } catch (SQLException | RuntimeException e) {

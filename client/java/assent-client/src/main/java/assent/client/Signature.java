@@ -20,15 +20,16 @@ final class Signature {
     private Signature() {
     }
 
+    /** {@code nowMs} is null for a message, which may have waited in a queue for any time. */
     static boolean isValid(byte[] key, String method, String target, UnaryOperator<String> headers, byte[] body,
-            long nowMs) {
+            Long nowMs) {
         Map<String, String> parts = new HashMap<>();
         for (String part : Objects.requireNonNullElse(headers.apply("Assent-Signature"), "").split(",")) {
             String[] pair = part.strip().split("=", 2);
             parts.put(pair[0], pair.length == 2 ? pair[1] : "");
         }
         String time = parts.getOrDefault("t", "");
-        return TIME.matcher(time).matches() && Math.abs(nowMs - Long.parseLong(time)) < TOLERANCE_MS
+        return TIME.matcher(time).matches() && (nowMs == null || Math.abs(nowMs - Long.parseLong(time)) < TOLERANCE_MS)
                 && MessageDigest.isEqual(compute(key, time, method, target, headers, body).getBytes(StandardCharsets.UTF_8),
                         parts.getOrDefault("v3", "").getBytes(StandardCharsets.UTF_8));
     }
