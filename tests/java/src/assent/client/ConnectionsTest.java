@@ -34,7 +34,7 @@ class ConnectionsTest {
         try (ServerSocket hanging = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
             Connections.Request request = request("127.0.0.1:" + hanging.getLocalPort(), bytes, 200);
             assertThrows(IOException.class, () -> new Connections(null).exchange(request));
-            assertTrue(request.wasSent());
+            assertTrue(request.sent);
         }
     }
 
@@ -49,7 +49,7 @@ class ConnectionsTest {
         Thread.sleep(300); // the idle time after which a connection is checked
         Connections.Request request = request(address, 0, 120_000);
         assertInstanceOf(ConnectException.class, assertThrows(IOException.class, () -> connections.exchange(request)));
-        assertFalse(request.wasSent());
+        assertFalse(request.sent);
     }
 
     @Test

@@ -233,7 +233,7 @@ class PoolTest {
         MySQLMaxValueIncrementer ids = new MySQLMaxValueIncrementer(b, "ids", "n");
         JtaChecks checks = new JtaChecks(jta);
         checks.doubts.setRefused(List.of(), true);
-        jta.setDiagnostics(checks);
+        jta.diagnostics = checks;
         jta.begin();
         assertTrue(assertThrows(RuntimeException.class, ids::nextLongValue).getMessage().contains("NOT_SUPPORTED"));
         jta.rollback();

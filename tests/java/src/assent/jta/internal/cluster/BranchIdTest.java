@@ -32,7 +32,7 @@ class BranchIdTest {
             completion.ensureBegun();
             World.add(jta.dataSource("bank-b", World.xa(World.MARIADB), 1), account, 5);
             jta.commit();
-            assertEquals(completion.branches().get(0).id.gtrid(), completion.branches().get(1).id.gtrid());
+            assertEquals(completion.branches.get(0).id.gtrid(), completion.branches.get(1).id.gtrid());
             assertEquals(List.of(-5L, 5L), World.balances(account));
         }
     }

@@ -97,7 +97,7 @@ public final class AssentClient {
 
     /** How often this client has followed its namespace to another cluster. Makes no request. */
     public int movesFollowed() {
-        return transport.countMoves();
+        return transport.location.moves;
     }
 
     long fetchTimestamp() {

@@ -16,13 +16,14 @@ public final class Call {
     private static final int ID_BYTES_MAX = 128;
     private static final int KEY_XID_BYTES_MAX = 110;
 
+    /** Whether it is a compensation whose action is known to have succeeded. */
+    boolean followsSuccess;
     private final String namespace;
     private final String xid;
     private final String incarnation;
     private final String branch;
     private final String op;
     private final long token;
-    private boolean followsSuccess;
 
     Call(String namespace, String xid, String incarnation, String branch, String op, long token) {
         this.namespace = namespace;
@@ -100,11 +101,6 @@ public final class Call {
     /** The fencing token; 0 in an application's own try. */
     public long token() {
         return token;
-    }
-
-    /** Whether it is a compensation whose action is known to have succeeded. */
-    boolean followsSuccess() {
-        return followsSuccess;
     }
 
     /** Not part of the API. Whether it stands for a broker's message. */

@@ -45,10 +45,11 @@ final class Connections {
 
     /** One attempt at one node. */
     static final class Request extends BasicClassicHttpRequest {
+        /** False if the node cannot have received it. */
+        boolean sent;
         private final HttpHost host;
         private final Timeout timeout;
         private final CompletableFuture<Void> ended = new CompletableFuture<>();
-        private boolean sent;
 
         Request(URI node, String method, URI target, byte[] body, long timeoutMs) {
             super(method, (String) null);
@@ -68,11 +69,6 @@ final class Connections {
                 }
             }
             addHeader(name, value);
-        }
-
-        /** False if the node cannot have received it. */
-        boolean wasSent() {
-            return sent;
         }
     }
 

@@ -257,7 +257,7 @@ public final class Guard {
      */
     public boolean consumeMessage(String consumer, UnaryOperator<String> headers, Effect effect) throws SQLException {
         Call delivery = Call.ofDelivery(consumer, findMessageId(headers));
-        return isFirst(run(delivery, effect), delivery);
+        return isFirst(run(delivery, effect, 0, RowsReader.NONE, NOTHING), delivery);
     }
 
     /** The same in the caller's open transaction: do the work only if this returns true. */
@@ -307,56 +307,47 @@ public final class Guard {
         return false;
     }
 
-    Verdict run(Call call, Effect effect) throws SQLException {
-        return run(call, effect, 0, RowsReader.NONE, NOTHING);
-    }
-
     /** {@code beforeCommit} follows the last statement of work that has succeeded, unless JTA commits it. */
     Verdict run(Call call, Effect effect, int requestHash, RowsReader reader, Runnable beforeCommit) throws SQLException {
         Running outer = WaitingMessages.swapCall(null);
         try {
-            return runTransaction(call, effect, requestHash, reader, beforeCommit);
+            return LocalTransaction.run(dataSource, (connection, fenced) -> {
+                WaitingMessages.swapCall(new Running(call, connection));
+                GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
+                Verdict verdict = reportEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
+                reader.read(rows, verdict);
+                if (verdict == Verdict.RUN) {
+                    try {
+                        effect.apply(connection, call);
+                    } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
+                        if (!fenced && call.op().equals("action")) {
+                            rows.checkRollback(e, dataSource);
+                        }
+                        throw e;
+                    }
+                    // If the effect swallows an error that ended the transaction, the commit would still succeed:
+                    // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
+                    if (!fenced && connection.isClosed()) {
+                        throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
+                    }
+                }
+                if (!fenced && verdict.isSuccess()) {
+                    LocalTransaction.runLast(connection, () -> {
+                        if (verdict == Verdict.RUN) {
+                            rows.markFinished();
+                        }
+                        beforeCommit.run();
+                    });
+                }
+                return verdict;
+            });
         } finally {
             WaitingMessages.swapCall(outer);
         }
     }
 
-    private Verdict runTransaction(Call call, Effect effect, int requestHash, RowsReader reader, Runnable beforeCommit)
-            throws SQLException {
-        return LocalTransaction.run(dataSource, (connection, fenced) -> {
-            WaitingMessages.swapCall(new Running(call, connection));
-            GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = reportEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
-            reader.read(rows, verdict);
-            if (verdict == Verdict.RUN) {
-                try {
-                    effect.apply(connection, call);
-                } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
-                    if (!fenced && call.op().equals("action")) {
-                        rows.checkRollback(e, dataSource);
-                    }
-                    throw e;
-                }
-                // If the effect swallows an error that ended the transaction, the commit would still succeed:
-                // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
-                if (!fenced && connection.isClosed()) {
-                    throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
-                }
-            }
-            if (!fenced && verdict.isSuccess()) {
-                LocalTransaction.runLast(connection, () -> {
-                    if (verdict == Verdict.RUN) {
-                        rows.markFinished();
-                    }
-                    beforeCommit.run();
-                });
-            }
-            return verdict;
-        });
-    }
-
     private static Verdict reportEntry(Call call, Verdict verdict, Effect effect, int requestHash) {
-        if (verdict == Verdict.EMPTY && call.followsSuccess()) {
+        if (verdict == Verdict.EMPTY && call.followsSuccess) {
             Warnings.CLIENT.logOnce("The guard skips the compensation of branch {0} of {1}, although its action has succeeded, "
                     + "so the rollback may leave that work. Enter the guard in the action too, on the same database, and delete "
                     + "no guard row of an unfinished transaction", call.branch(), call.xid());

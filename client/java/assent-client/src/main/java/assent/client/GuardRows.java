@@ -2,6 +2,7 @@ package assent.client;
 
 import assent.client.Guard.Verdict;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Queries;
 import assent.client.internal.Replays;
 import assent.client.internal.Warnings;
 import java.nio.charset.StandardCharsets;
@@ -23,7 +24,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
 
-/** The guard rows of one call, as docs/reference/branch-identity.md specifies them. */
+/** The guard rows of one call, as client/guard/scope.h specifies them. */
 final class GuardRows {
     /** When each database's table has last passed its check, by the hash of the URL, which may contain a password. */
     static final Map<Integer, Long> CHECK_TIMES = new ConcurrentHashMap<>();
@@ -261,10 +262,6 @@ final class GuardRows {
                 + "before its work had finished. Repair the data, then correct the state " + state + " in assent_branch");
     }
 
-    private boolean hasRow(String sql, Object... values) throws SQLException {
-        return run(statement -> statement.getResultSet().next(), sql, values);
-    }
-
     /** Like {@link #enter}, but {@code RUN} negates the state, so that a commit during the work does not record it as done. */
     Verdict enterUnfinished() throws SQLException {
         sign = -1;
@@ -458,7 +455,8 @@ final class GuardRows {
             return;
         }
         if (postgresql) {
-            if (hasRow("select 1 from pg_catalog.pg_class where oid = to_regclass('assent_branch') and relpersistence = 'u'")) {
+            if (run(statement -> statement.getResultSet().next(),
+                    "select 1 from pg_catalog.pg_class where oid = to_regclass('assent_branch') and relpersistence = 'u'")) {
                 Warnings.CLIENT.logOnce("The table assent_branch is unlogged, so a repetition after a crash of PostgreSQL "
                         + "runs again. Make it logged");
             }
@@ -527,15 +525,13 @@ final class GuardRows {
             List<Object> bound = new ArrayList<>();
             try (PreparedStatement statement = connection.prepareStatement(inlineTexts(sql, values, bound))) {
                 statement.setQueryTimeout(timeoutSeconds);
-                for (int i = 0; i < bound.size(); i++) {
-                    statement.setObject(i + 1, bound.get(i));
-                }
+                Queries.bind(statement, bound.toArray());
                 try {
                     statement.execute();
                 } catch (SQLException e) {
                     throw NO_MATCHING_KEY.equals(e.getSQLState()) ? new SQLException(LACKS_KEY, NO_MATCHING_KEY, e) : e;
                 } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
-                    LocalTransaction.discard(connection, e);
+                    Queries.discard(connection, e);
                     throw e;
                 }
                 return reader.read(statement);

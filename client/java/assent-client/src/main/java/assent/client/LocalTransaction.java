@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.GuardObserver;
+import assent.client.internal.Queries;
 import assent.client.internal.RollbackWarnings;
 import assent.client.internal.Warnings;
 import java.sql.Connection;
@@ -95,7 +96,7 @@ final class LocalTransaction {
         } catch (SQLException | RuntimeException | Error e) {
             addSuppressed(cause, e);
         }
-        discard(connection, cause);
+        Queries.discard(connection, cause);
         return false;
     }
 
@@ -104,14 +105,6 @@ final class LocalTransaction {
                 && RollbackWarnings.hasKeptChanges(connection)) {
             Warnings.CLIENT.logOnce("A failed effect has left changes in a table without transactions, such as MyISAM, and "
                     + "a repetition makes them again. Convert that table to InnoDB");
-        }
-    }
-
-    static void discard(Connection connection, Throwable cause) {
-        try {
-            connection.abort(Runnable::run);
-        } catch (SQLException | RuntimeException e) {
-            addSuppressed(cause, e);
         }
     }
 

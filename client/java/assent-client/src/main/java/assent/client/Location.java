@@ -12,21 +12,13 @@ final class Location {
     /** The largest timestamp that the client has returned. */
     final AtomicLong timestamp = new AtomicLong();
 
+    volatile Membership membership;
+    volatile int moves;
     private final boolean hasToken;
-    private volatile Membership membership;
-    private volatile int moves;
 
     Location(Membership membership, boolean hasToken) {
         this.membership = membership;
         this.hasToken = hasToken;
-    }
-
-    Membership getMembership() {
-        return membership;
-    }
-
-    int countMoves() {
-        return moves;
     }
 
     /** Throws unless the client may go from {@code source} to {@code target}. With a certificate, its source uses TLS. */
@@ -53,7 +45,7 @@ final class Location {
             membership = target;
             moves++;
             LOG.log(Level.WARNING, "The namespace has moved to {0} at {1}: the client follows, but its configuration is outdated",
-                    target.getBinding().cluster, target.getNodes());
+                    target.binding.cluster, target.nodes);
         }
     }
 }

@@ -26,14 +26,15 @@ final class Membership {
     /** An idle client verifies its cluster's identity before it reports it. */
     private static final long FRESH_NS = TimeUnit.SECONDS.toNanos(1);
 
-    private final List<URI> nodes;
+    final List<URI> nodes;
+    /** Null until the cluster is known. */
+    volatile Binding binding;
     private final Connections connections;
     private final Supplier<Map<String, String>> headers;
     private final String configured;
     /** The cluster from which the namespace has moved to this one, or null. */
     private final Binding source;
     private final Set<Integer> warned = new HashSet<>();
-    private volatile Binding binding;
     private volatile long verifiedAt = System.nanoTime();
 
     /** An endpoint of the client's cluster. */
@@ -58,15 +59,6 @@ final class Membership {
         this.connections = connections;
         this.headers = headers;
         this.configured = configured;
-    }
-
-    List<URI> getNodes() {
-        return nodes;
-    }
-
-    /** Null until the cluster is known. */
-    Binding getBinding() {
-        return binding;
     }
 
     /** Returns true, at most once a second, if no node has confirmed the identity for that long. */

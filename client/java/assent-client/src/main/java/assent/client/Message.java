@@ -14,18 +14,17 @@ public final class Message {
 
     private final AssentClient client;
     private final String xid;
-    private final StepList steps;
+    private final StepList list = new StepList();
     private final Map<String, Object> fields;
 
     Message(AssentClient client, String xid) {
         this.client = client;
         this.xid = xid;
-        this.steps = new StepList();
-        this.fields = Json.object("xid", xid, "steps", steps);
+        this.fields = Json.object("xid", xid, "steps", list.steps);
     }
 
     public Message step(Step step) {
-        steps.addStep(step);
+        list.addStep(step);
         return this;
     }
 

@@ -1,7 +1,6 @@
 package assent.client;
 
 import com.fasterxml.jackson.databind.util.RawValue;
-import java.lang.System.Logger.Level;
 import java.net.URL;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -14,13 +13,11 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 import java.util.regex.Pattern;
 
 /** The content of an outbox's message, and the checks that need no cluster. */
 final class OutboxMessage {
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final int NAME_BYTES_MAX = 128;
     private static final int KEY_BYTES_MAX = 1024;
     private static final int VALUE_BYTES_MAX = 1 << 20;
@@ -57,7 +54,7 @@ final class OutboxMessage {
     }
 
     OutboxMessage(Object key, Step step, Function<Object, String> jsonWriter) {
-        fields = new LinkedHashMap<>(step.fields());
+        fields = new LinkedHashMap<>(step.fields);
         fields.values().removeIf(value -> value == null);
         fields.remove("branch", "01");
         if (!(fields.remove("actionUrl") instanceof String target) || target.isEmpty()) {
@@ -83,7 +80,6 @@ final class OutboxMessage {
             headers.put("Content-Type", "application/json"); // the cluster stores such a text as bytes
         }
         headersJson = headers.isEmpty() ? null : checkHeaders().json;
-        warnOfJsonText(payload);
         orderingKey = key == null ? null : takeKey(encodeKey(key));
     }
 
@@ -150,14 +146,6 @@ final class OutboxMessage {
             return copy;
         }
         return value instanceof byte[] array ? array : null;
-    }
-
-    private static void warnOfJsonText(Object payload) {
-        if (payload instanceof String text && !WARNED.get() && (text.startsWith("{") || text.startsWith("["))
-                && Json.read(text.getBytes(StandardCharsets.UTF_8)).isContainerNode() && !WARNED.getAndSet(true)) {
-            OutboxWriter.LOG.log(Level.WARNING, "The outbox has encoded a String that holds JSON as a JSON string. "
-                    + "To send the text as it is, pass Payload.ofJson(text)");
-        }
     }
 
     private static byte[] encodeKey(Object key) {

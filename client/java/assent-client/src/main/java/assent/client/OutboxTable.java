@@ -1,11 +1,10 @@
 package assent.client;
 
 import assent.client.internal.OwnSql;
+import assent.client.internal.Queries;
 import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -131,7 +130,7 @@ record OutboxTable(String owners, String namespace, String name, String resource
         }
         if (postgresql) {
             values.addAll(List.of(namespace, xidPrefix, location));
-            return change(OwnSql.OTHER, connection, insert + "select " + marks + owner + " and ? = "
+            return change(connection, insert + "select " + marks + owner + " and ? = "
                     + (location.isEmpty() ? "''" : POSTGRESQL_SERVER), values) > 0 ? xid : null;
         }
         List<String> lastId;
@@ -174,39 +173,12 @@ record OutboxTable(String owners, String namespace, String name, String resource
         return members.isEmpty() ? null : Payload.writeJson(members);
     }
 
-    private static PreparedStatement bind(PreparedStatement statement, List<?> values) throws SQLException {
-        for (int i = 0; i < values.size(); i++) {
-            if (values.get(i) instanceof byte[] bytes) {
-                statement.setBytes(i + 1, bytes);
-            } else {
-                statement.setString(i + 1, (String) values.get(i));
-            }
-        }
-        return statement;
-    }
-
     static int change(Connection connection, String sql, List<?> values) throws SQLException {
-        return change(OwnSql.OTHER, connection, sql, values);
-    }
-
-    private static int change(OwnSql kind, Connection connection, String sql, List<?> values) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(sql)) {
-            return kind.run(bind(statement, values)::executeUpdate);
-        }
+        return OwnSql.OTHER.run(() -> Queries.change(connection, sql, values.toArray()));
     }
 
     /** The first row, or null. */
-    static List<String> query(Connection connection, String sql, String... values) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(sql);
-                ResultSet rows = OwnSql.OTHER.run(bind(statement, List.of(values))::executeQuery)) {
-            if (!rows.next()) {
-                return null;
-            }
-            List<String> row = new ArrayList<>();
-            for (int column = 1; column <= rows.getMetaData().getColumnCount(); column++) {
-                row.add(rows.getString(column));
-            }
-            return row;
-        }
+    static List<String> query(Connection connection, String sql, Object... values) throws SQLException {
+        return OwnSql.OTHER.run(() -> Queries.findRow(connection, sql, values));
     }
 }

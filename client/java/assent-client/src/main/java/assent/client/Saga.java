@@ -6,17 +6,16 @@ import java.util.Map;
 /** The plan of a saga. Nothing is sent before {@link #submit}. */
 public final class Saga {
     private final AssentClient client;
-    private final StepList steps;
+    private final StepList list = new StepList();
     private final Map<String, Object> fields;
 
     Saga(AssentClient client, String xid) {
         this.client = client;
-        this.steps = new StepList();
-        this.fields = Json.object("xid", xid, "steps", steps);
+        this.fields = Json.object("xid", xid, "steps", list.steps);
     }
 
     public Saga step(Step step) {
-        steps.addStep(step);
+        list.addStep(step);
         return this;
     }
 

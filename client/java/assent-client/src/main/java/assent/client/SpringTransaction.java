@@ -5,10 +5,10 @@ import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardObserver;
 import assent.client.internal.GuardScope;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Synchronizations;
 import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
-import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -17,6 +17,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.core.NestedExceptionUtils;
+import org.springframework.core.Ordered;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
@@ -71,10 +72,6 @@ final class SpringTransaction {
         if (enclosed && given != source && manager instanceof DataSourceTransactionManager
                 && TransactionSynchronizationManager.hasResource(source)) {
             return runInEnclosing(given, (ConnectionHolder) TransactionSynchronizationManager.getResource(source), work);
-        }
-        if (enclosed) {
-            Warnings.CLIENT.logOnce("The guard was called within a transaction, which it suspends. Entities and connections of "
-                    + "that transaction do not commit with the guard rows: obtain them within the effect");
         }
         boolean jta = manager instanceof JtaTransactionManager;
         TransactionStatus status = begin(manager);
@@ -146,14 +143,11 @@ final class SpringTransaction {
         if (countCallbacks() == 0 || !GuardScope.isOf(connection)) {
             return false;
         }
-        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-            @Override
-            public void beforeCommit(boolean readOnly) {
-                try {
-                    step.run();
-                } catch (SQLException e) {
-                    throw new IllegalStateException(e); // which convert() unwraps
-                }
+        Synchronizations.runBeforeCommit(readOnly -> {
+            try {
+                step.run();
+            } catch (SQLException e) {
+                throw new IllegalStateException(e); // which convert() unwraps
             }
         });
         return true;
@@ -213,30 +207,21 @@ final class SpringTransaction {
         };
         boolean isMarked = status.isRollbackOnly();
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void beforeCommit(boolean readOnly) {
-                    checkMark.run();
-                    flushes.forEach(Runnable::run);
-                    runAfterFlush(orm, checkMark);
+            Synchronizations.runBeforeCommit(readOnly -> {
+                checkMark.run();
+                flushes.forEach(Runnable::run);
+                if (isTrue(orm, "isActive")) {
+                    Synchronizations.runAfterFlush(orm, checkMark);
                 }
             });
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public int getOrder() {
-                    return HIGHEST_PRECEDENCE;
-                }
-
-                /** After a callback's {@code TransactionException}, the JDBC manager would commit, and that of JPA never end. */
-                @Override
-                public void afterCompletion(int outcome) {
-                    committed.set(outcome == STATUS_COMMITTED);
-                    if (!committed.get() && manager instanceof DataSourceTransactionManager
-                            && TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder holder) {
-                        LocalTransaction.rollBack(holder.getConnection(), new SQLException("the commit has failed"));
-                    } else if (!committed.get() && isTrue(orm, "isActive")) {
-                        invoke(orm, "rollback");
-                    }
+            // After a callback's TransactionException, the JDBC manager would commit, and that of JPA never end.
+            Synchronizations.runAfterCompletion(Ordered.HIGHEST_PRECEDENCE, outcome -> {
+                committed.set(outcome == TransactionSynchronization.STATUS_COMMITTED);
+                if (!committed.get() && manager instanceof DataSourceTransactionManager
+                        && TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder holder) {
+                    LocalTransaction.rollBack(holder.getConnection(), new SQLException("the commit has failed"));
+                } else if (!committed.get() && isTrue(orm, "isActive")) {
+                    invoke(orm, "rollback");
                 }
             });
         }
@@ -256,20 +241,6 @@ final class SpringTransaction {
                 throw new SQLException(ROLLBACK_ONLY + ": " + e.getMessage(), e);
             }
             throw error;
-        }
-    }
-
-    /** Does nothing unless it is a transaction of Hibernate. Its {@code Synchronization} is no dependency either. */
-    private static void runAfterFlush(Object orm, Runnable check) {
-        Method add = orm == null ? null : ReflectionUtils.findMethod(orm.getClass(), "registerSynchronization", (Class[]) null);
-        if (add != null && isTrue(orm, "isActive") && add.trySetAccessible()) {
-            ReflectionUtils.invokeMethod(add, orm, Proxy.newProxyInstance(orm.getClass().getClassLoader(),
-                    add.getParameterTypes(), (self, method, args) -> {
-                        if (method.getName().equals("beforeCompletion")) {
-                            check.run();
-                        }
-                        return method.getDeclaringClass() == Object.class ? method.invoke(check, args) : null;
-                    }));
         }
     }
 

@@ -6,7 +6,7 @@ import java.util.Map;
 
 /** A step of a saga or a delivery of a message. Each method returns a changed copy. */
 public final class Step {
-    private final Map<String, Object> fields;
+    final Map<String, Object> fields;
 
     private Step(Map<String, Object> fields) {
         this.fields = fields;
@@ -36,10 +36,6 @@ public final class Step {
         Map<String, Object> copy = new LinkedHashMap<>(fields);
         copy.put(field, value);
         return new Step(copy);
-    }
-
-    Map<String, Object> fields() {
-        return fields;
     }
 
     /** The fields for a saga or message. A step at a registered resource needs no URL. */

@@ -1,6 +1,5 @@
 package assent.client;
 
-import java.util.AbstractList;
 import java.util.ArrayList;
 import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
@@ -8,8 +7,8 @@ import java.util.List;
 import java.util.Map;
 
 /** The fields of the steps of a saga or message. The application may refill one map as the payload for each of them. */
-final class StepList extends AbstractList<Map<String, Object>> {
-    private final List<Map<String, Object>> steps = new ArrayList<>();
+final class StepList {
+    final List<Map<String, Object>> steps = new ArrayList<>();
     /** By payload, the steps that share its present values. */
     private final Map<Object, Use> uses = new IdentityHashMap<>();
 
@@ -30,15 +29,5 @@ final class StepList extends AbstractList<Map<String, Object>> {
             uses.get(payload).steps.add(steps.size());
         }
         steps.add(new LinkedHashMap<>(fields));
-    }
-
-    @Override
-    public Map<String, Object> get(int index) {
-        return steps.get(index);
-    }
-
-    @Override
-    public int size() {
-        return steps.size();
     }
 }

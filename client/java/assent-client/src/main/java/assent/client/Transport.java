@@ -29,12 +29,12 @@ final class Transport {
     /** The moves of its namespace that one request follows. */
     private static final int MOVES_MAX = 8;
 
+    final Location location;
     private final List<URI> nodes;
     private final Connections connections;
     private final Membership membership;
     private final Duration timeout;
     private final Supplier<Map<String, String>> headers;
-    private final Location location;
     private volatile Transport successor;
     private volatile int current;
     private volatile long forwardUntil = System.nanoTime();
@@ -53,7 +53,7 @@ final class Transport {
         this.connections = original.connections;
         this.membership = membership;
         this.location = original.location;
-        this.nodes = membership.getNodes();
+        this.nodes = membership.nodes;
         this.timeout = timeout;
         this.headers = original.headers;
         this.current = membership == original.membership ? original.current : 0;
@@ -66,7 +66,7 @@ final class Transport {
 
     /** The transport to the cluster that has the namespace. */
     private Transport locate() {
-        Membership latest = location.getMembership();
+        Membership latest = location.membership;
         Transport found = latest == membership ? this : successor;
         if (found == null || found.membership != latest) {
             found = new Transport(this, latest, timeout);
@@ -75,17 +75,13 @@ final class Transport {
         return found;
     }
 
-    int countMoves() {
-        return location.countMoves();
-    }
-
     /** After a move, waits until the target's clock has passed the source's. */
     long fetchTimestamp() {
         long deadline = System.nanoTime() + timeout.toNanos();
         long floor = location.timestamp.get();
         do {
             long timestamp = send("POST", "/tso", Json.write(Map.of()), null, false, null).path("timestamp").longValue();
-            if (timestamp > floor || countMoves() == 0) {
+            if (timestamp > floor || location.moves == 0) {
                 location.timestamp.accumulateAndGet(timestamp, Math::max);
                 return timestamp;
             }
@@ -95,20 +91,20 @@ final class Transport {
 
     /** The identity of the client's cluster, or null if that has none. */
     String fetchIdentity() {
-        if (location.getMembership() != membership) {
+        if (location.membership != membership) {
             return locate().fetchIdentity();
         }
         long deadline = System.nanoTime() + timeout.toNanos();
-        if (membership.getBinding() != null && membership.claimVerification()) {
+        if (membership.binding != null && membership.claimVerification()) {
             int node = current;
-            membership.getBinding().confirmed.remove(node);
+            membership.binding.confirmed.remove(node);
             try {
                 membership.selectNode(node, PROBE_MS);
             } catch (NotYet | AssentException e) { // the known identity stands
                 passNode(node);
             }
         }
-        for (int attempt = 0; membership.getBinding() == null; attempt++) {
+        for (int attempt = 0; membership.binding == null; attempt++) {
             try {
                 membership.selectNode(current, limitProbe(attempt, deadline));
             } catch (NotYet e) {
@@ -117,7 +113,7 @@ final class Transport {
                 }
             }
         }
-        Cluster cluster = membership.getBinding().cluster;
+        Cluster cluster = membership.binding.cluster;
         return cluster.hasIdentity() ? cluster.identity() : null;
     }
 
@@ -208,7 +204,7 @@ final class Transport {
                 }
             } catch (IOException e) { // TLS 1.3 reports a refused client certificate at the first read
                 binding.confirmed.remove(node);
-                uncertain = request.wasSent() && !(e instanceof SSLHandshakeException);
+                uncertain = request.sent && !(e instanceof SSLHandshakeException);
                 failure = new AssentException("UNREACHABLE", nodes.get(node) + ": " + e, e);
             }
             if (uncertain && writes) {

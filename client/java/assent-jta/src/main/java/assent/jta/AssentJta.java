@@ -1,12 +1,15 @@
 package assent.jta;
 
 import assent.client.AssentClient;
+import assent.jta.internal.engine.GlobalTransaction;
+import assent.jta.internal.engine.Pool;
 import assent.jta.internal.engine.TransactionEngine;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
+import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
@@ -15,6 +18,7 @@ import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
 import java.time.Duration;
 import java.util.Collection;
+import java.util.Objects;
 import java.util.Set;
 import javax.sql.DataSource;
 import javax.sql.XADataSource;
@@ -30,6 +34,7 @@ import javax.sql.XADataSource;
 public final class AssentJta extends TransactionEngine
         implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
     private volatile Set<DoubtfulWork> intended = Set.of();
+    private final ThreadLocal<Duration> threadTimeout = new ThreadLocal<>();
 
     /** Transactions time out after 60 seconds, and recovery runs every 10. */
     public AssentJta(AssentClient client) {
@@ -38,7 +43,7 @@ public final class AssentJta extends TransactionEngine
 
     public AssentJta(AssentClient client, Duration defaultTimeout, Duration recoveryInterval) {
         super(client, defaultTimeout, recoveryInterval);
-        OpenManagers.add(this);
+        OpenManagers.ALL.add(this);
     }
 
     /**
@@ -70,53 +75,67 @@ public final class AssentJta extends TransactionEngine
 
     @Override
     public void begin() throws NotSupportedException, SystemException {
-        super.begin();
+        begin(Objects.requireNonNullElse(threadTimeout.get(), defaultTimeout), null);
     }
 
     @Override
-    public void commit() throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
-        super.commit();
+    public void commit()
+            throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
+        try {
+            requireTransaction().commit();
+        } finally {
+            geronimo.suspend();
+        }
     }
 
     @Override
     public void rollback() throws SystemException {
-        super.rollback();
+        try {
+            requireTransaction().rollback();
+        } finally {
+            geronimo.suspend();
+        }
     }
 
     @Override
     public void setRollbackOnly() {
-        super.setRollbackOnly();
+        geronimo.setRollbackOnly();
     }
 
     @Override
     public boolean getRollbackOnly() {
-        return super.getRollbackOnly();
+        return requireTransaction().delegate.getRollbackOnly();
     }
 
     @Override
     public int getStatus() {
-        return super.getStatus();
+        GlobalTransaction transaction = currentTransaction();
+        return transaction == null ? Status.STATUS_NO_TRANSACTION : transaction.getStatus();
     }
 
     @Override
     public int getTransactionStatus() {
-        return super.getTransactionStatus();
+        return getStatus();
     }
 
     @Override
     public Transaction getTransaction() {
-        return super.getTransaction();
+        return currentTransaction();
     }
 
     /** The xid of the thread's transaction, or null. */
     @Override
     public String getTransactionKey() {
-        return super.getTransactionKey();
+        GlobalTransaction transaction = currentTransaction();
+        return transaction == null ? null : transaction.completion.xid;
     }
 
     @Override
     public void setTransactionTimeout(int seconds) throws SystemException {
-        super.setTransactionTimeout(seconds);
+        if (seconds < 0) {
+            throw new SystemException("the timeout must not be negative");
+        }
+        threadTimeout.set(seconds == 0 ? null : Duration.ofSeconds(seconds));
     }
 
     /**
@@ -124,54 +143,67 @@ public final class AssentJta extends TransactionEngine
      *
      * @param level one of the {@code TRANSACTION_} constants of {@link java.sql.Connection}
      */
-    @Override
     public void setTransactionIsolation(int level) {
-        super.setTransactionIsolation(level);
+        if (!Pool.isIsolationLevel(level)) {
+            throw new IllegalArgumentException("there is no isolation level " + level);
+        }
+        requireTransaction().setIsolation(level);
     }
 
     /**
      * Like {@link #setTransactionIsolation} in the transaction of a request from another service, whose handler could not
      * choose the level at the begin. It does nothing in any other transaction.
      */
-    @Override
     public void setJoinedIsolation(int level) {
-        super.setJoinedIsolation(level);
+        GlobalTransaction transaction = activeTransaction();
+        if (transaction != null && transaction.completion.nested && !Objects.equals(transaction.isolation(), level)) {
+            try {
+                setTransactionIsolation(level);
+            } catch (IllegalStateException e) {
+                transaction.markForRollback(e);
+                throw e;
+            }
+        }
     }
 
     /** Whether the thread's transaction is that of a request from another service. */
-    @Override
     public boolean isJoined() {
-        return super.isJoined();
+        GlobalTransaction transaction = activeTransaction();
+        return transaction != null && transaction.completion.nested;
     }
 
     @Override
     public Transaction suspend() throws SystemException {
-        return super.suspend();
+        GlobalTransaction transaction = currentTransaction();
+        geronimo.suspend();
+        diagnostics.noteSuspension(transaction);
+        return transaction;
     }
 
     @Override
     public void resume(Transaction transaction) throws InvalidTransactionException, SystemException {
-        super.resume(transaction);
+        geronimo.resume(transaction instanceof GlobalTransaction ours ? ours.delegate : transaction);
+        diagnostics.noteResumption(transaction);
     }
 
     @Override
     public void putResource(Object key, Object value) {
-        super.putResource(key, value);
+        requireTransaction().delegate.putResource(key, value);
     }
 
     @Override
     public Object getResource(Object key) {
-        return super.getResource(key);
+        return requireTransaction().delegate.getResource(Objects.requireNonNull(key, "key"));
     }
 
     @Override
     public void registerInterposedSynchronization(Synchronization synchronization) {
-        super.registerInterposedSynchronization(synchronization);
+        geronimo.registerInterposedSynchronization(requireTransaction().withTrueStatus(synchronization));
     }
 
     @Override
     public void close() {
-        OpenManagers.remove(this);
+        OpenManagers.ALL.remove(this);
         super.close();
     }
 }

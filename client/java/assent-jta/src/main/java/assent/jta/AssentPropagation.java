@@ -78,9 +78,9 @@ public final class AssentPropagation {
         jta.allowsUnseenWrites = Objects.requireNonNull(policy, "policy") == UnseenWritePolicy.ALLOW;
         jta.refusesUnseenWrites = policy == UnseenWritePolicy.REFUSE;
         try {
-            if (jta.refusesUnseenWrites && jta.diagnostics() == Diagnostics.NONE) {
-                jta.setDiagnostics((Diagnostics) Class.forName("assent.jta.diagnostics.JtaChecks").getConstructor(AssentJta.class)
-                        .newInstance(jta));
+            if (jta.refusesUnseenWrites && jta.diagnostics == Diagnostics.NONE) {
+                jta.diagnostics = (Diagnostics) Class.forName("assent.jta.diagnostics.JtaChecks").getConstructor(AssentJta.class)
+                        .newInstance(jta);
             }
         } catch (ReflectiveOperationException e) {
             throw new IllegalStateException("cannot load the diagnostics", e);
@@ -100,7 +100,7 @@ public final class AssentPropagation {
     /** Whether a request of this thread would belong to a transaction. */
     public boolean hasTransaction() {
         GlobalTransaction transaction = jta.callingTransaction();
-        return transaction != null && transaction.completion.simulation() == null;
+        return transaction != null && transaction.completion.simulation == null;
     }
 
     /** Not part of the API. Whether a request with this method changes no data. */
@@ -108,28 +108,9 @@ public final class AssentPropagation {
         return method.equals("GET") || method.equals("HEAD") || method.equals("OPTIONS");
     }
 
-    /** Not part of the API. Call it before any request. Returns whether {@link #checkRequest} needs it without a transaction. */
-    public boolean checkThread() {
-        jta.checkCaller();
-        return jta.diagnostics() != Diagnostics.NONE;
-    }
-
-    /** Not part of the API. Call it before a request to a service that joins. */
-    public void prepareCall() {
-        jta.framework().prepareCall();
-    }
-
-    /** Not part of the API. Whether the application's own transaction managers commit its writes. */
-    public boolean isLocal() {
-        return jta.isLocal();
-    }
-
-    /** Not part of the API. Call it before a request to a service that joins, if the thread has no transaction. */
-    public void checkRequest(String method, URI uri, String origin) {
-        jta.diagnostics().checkRequest(isSafe(method), uri.getRawAuthority());
-        if (!isSafe(method)) {
-            jta.framework().noteOutsideCall(origin);
-        }
+    /** Not part of the API. */
+    public AssentJta manager() {
+        return jta;
     }
 
     /** Not part of the API. The {@link #VOTE_HEADER} that a query proves with {@link Joined#proveVote}, or null. */
@@ -142,7 +123,7 @@ public final class AssentPropagation {
     public boolean isCalling(String header) {
         GlobalTransaction transaction = jta.callingTransaction();
         return header != null && transaction != null && !transaction.delegate.getRollbackOnly()
-                && transaction.completion.children().awaitsVote(header);
+                && transaction.completion.children.awaitsVote(header);
     }
 
     /** Marks the thread's transaction for rollback, and returns an exception with this reason. */
@@ -164,7 +145,7 @@ public final class AssentPropagation {
             throw transaction.refuseWork("it sends no more requests");
         }
         try {
-            jta.diagnostics().checkRequest(isSafe(method), uri.getRawAuthority());
+            jta.diagnostics.checkRequest(isSafe(method), uri.getRawAuthority());
             return new Call(transaction, new Children.Request(method, URI.create(uri.toASCIIString()),
                     body == null ? null : ByteBuffer.wrap(body.clone())));
         } catch (RuntimeException e) {
@@ -192,15 +173,15 @@ public final class AssentPropagation {
             throw new JoinException(e.code().equals("INVALID") ? 400 : 403, "cannot join the transaction: " + e.getMessage(),
                     null);
         }
-        Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), jta.defaultTimeout().toMillis()));
+        Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), jta.defaultTimeout.toMillis()));
         try {
             verifyCluster(cluster);
-            Nesting nesting = new Nesting(jta.client(), invitation, jta.hasOnlySteps());
+            Nesting nesting = new Nesting(jta.client, invitation, jta.hasOnlySteps());
             if (!nesting.defers) {
                 nesting.begin(timeout.toMillis());
             }
             jta.begin(timeout, nesting);
-            jta.setRequest(requireTransaction());
+            jta.requests.set(requireTransaction());
             return new Joined(requireTransaction(), header, isSafe(method));
         } catch (AssentException e) {
             throw explainRefusal(e);
@@ -211,12 +192,12 @@ public final class AssentPropagation {
 
     /** A caller or a cluster older than version 0.4 has no identity. */
     private void verifyCluster(String callers) throws JoinException {
-        String own = callers == null || callers.isEmpty() ? null : jta.client().clusterIdentity();
+        String own = callers == null || callers.isEmpty() ? null : jta.client.clusterIdentity();
         if (own != null && !own.equals(callers)) {
             try { // the namespace may have moved, and any request follows it
-                jta.client().status(Completion.makeXid());
+                jta.client.status(Completion.makeXid());
             } catch (AssentException expected) {
-                own = jta.client().clusterIdentity();
+                own = jta.client.clusterIdentity();
             }
         }
         if (own != null && !own.equals(callers)) {
@@ -237,7 +218,7 @@ public final class AssentPropagation {
 
     private GlobalTransaction requireTransaction() {
         GlobalTransaction transaction = jta.activeTransaction();
-        transaction = transaction != null && transaction.completion.step() != null ? jta.callingTransaction() : transaction;
+        transaction = transaction != null && transaction.completion.step != null ? jta.callingTransaction() : transaction;
         if (transaction == null) {
             throw new IllegalStateException("the thread has no transaction");
         }
@@ -262,20 +243,20 @@ public final class AssentPropagation {
             URI uri = request.uri();
             Completion completion = transaction.completion;
             String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
-            completion.children().refuseRepetition(request);
+            completion.children.refuseRepetition(request);
             this.transaction = transaction;
             this.request = request;
             this.name = method + " " + uri.getScheme() + "://" + removeUser(uri.getRawAuthority()) + path;
-            this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
+            this.header = new Invitation(xid, completion.xid, completion.ensureBegun(),
                     TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()), xid)
                     .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());
-            this.cluster = jta.client().clusterIdentity();
+            this.cluster = jta.client.clusterIdentity();
             enclosing.prepareCall();
             Set<String> writes = transaction.listUncommittedWrites();
             writes.addAll(enclosing == transaction ? List.of() : enclosing.listOwnWrites());
             this.writtenTables = WrittenTables.format(writes);
-            completion.children().add(header);
-            completion.children().noteRequest(request);
+            completion.children.add(header);
+            completion.children.noteRequest(request);
         }
 
         /** The value of {@link #TRANSACTION_HEADER}. */
@@ -319,7 +300,7 @@ public final class AssentPropagation {
 
         /** The application may take that for a failure of the request, although it {@link #hasWork}. */
         public void noteFailedBody() {
-            transaction.completion.children().noteFailedBody(request);
+            transaction.completion.children.noteFailedBody(request);
         }
 
         /** After {@link #end}: whether the request has voted with a write or a step. */
@@ -338,25 +319,25 @@ public final class AssentPropagation {
                 transaction.votedWrites.addAll(writes);
                 if (!writes.isEmpty()) {
                     List<TableWatch> own = transaction.listTableWatches();
-                    transaction.completion.children().recordWrite(own.stream().anyMatch(TableWatch::hasLocked),
+                    transaction.completion.children.recordWrite(own.stream().anyMatch(TableWatch::hasLocked),
                             own.stream().anyMatch(TableWatch::hasChangedRows));
-                    jta.diagnostics().noteRemoteWrite(transaction, request.uri().getRawAuthority());
+                    jta.diagnostics.noteRemoteWrite(transaction, request.uri().getRawAuthority());
                 }
-                transaction.completion.children().recordVote(header);
+                transaction.completion.children.recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
-                    transaction.completion.children().recordRemoteStep();
+                    transaction.completion.children.recordRemoteStep();
                     enclosing.markCall(Savepoints.Crossing.STEP);
                 } else if (hasWork || !isSafe(request.method())) {
                     enclosing.markCall(Savepoints.Crossing.REQUEST);
                 }
                 String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
                 if (outside != null) {
-                    transaction.completion.children().recordOutsideWrite(name + ": " + outside);
+                    transaction.completion.children.outsideWrite = name + ": " + outside;
                 }
                 return;
             }
             if (status == NOT_FOUND && (xid + "=empty").equals(vote) && lacksVote()) {
-                transaction.completion.children().recordVote(header);
+                transaction.completion.children.recordVote(header);
                 return;
             }
             String refusal = responseHeaders.apply(REFUSAL_HEADER);
@@ -365,14 +346,14 @@ public final class AssentPropagation {
                             + "pass its Assent headers, and do not let the client follow a redirect by itself" : "");
             URI next = vote == null && refusal == null ? findRepetition(status, responseHeaders.apply("Location")) : null;
             if (next != null && claimXid() && lacksVote()) {
-                transaction.completion.children().expectRepetition(header,
+                transaction.completion.children.expectRepetition(header,
                         new Children.Request(request.method(), next, request.body()), failure);
                 return;
             }
             failure += next == null ? "" : " after it had begun its work";
             transaction.markForRollback(new AssentException("CONFLICT", failure, null));
             if (successful || (xid + "=heuristic").equals(vote)) {
-                transaction.completion.children().recordEscape(failure);
+                transaction.completion.children.escape = failure;
                 throw new OutcomeUnknownException(failure, transaction.toString(), null, null);
             }
         }
@@ -390,7 +371,7 @@ public final class AssentPropagation {
         /** The cluster refuses this if the request has run a step, and afterwards refuses such a step. */
         private boolean claimXid() {
             try {
-                jta.client().post("/transaction/step", Map.of("xid", transaction.completion.xid(), "branch", xid));
+                jta.client.post("/transaction/step", Map.of("xid", transaction.completion.xid, "branch", xid));
                 return true;
             } catch (AssentException e) {
                 return false;
@@ -400,10 +381,10 @@ public final class AssentPropagation {
         /** The response may be that of a gateway, or of a page to which the client was redirected after the vote. */
         private boolean lacksVote() {
             try {
-                TransactionState state = jta.client().status(xid);
+                TransactionState state = jta.client.status(xid);
                 if (state.status().equals("ACTIVE")) { // the service reports an ordinary rollback after its response
-                    jta.client().post("/transaction/rollback", Map.of("xid", xid), null);
-                    state = jta.client().status(xid);
+                    jta.client.post("/transaction/rollback", Map.of("xid", xid), null);
+                    state = jta.client.status(xid);
                 }
                 return state.status().matches("ROLLING_BACK|ROLLED_BACK") && state.outcome().isEmpty();
             } catch (AssentException e) {
@@ -457,8 +438,8 @@ public final class AssentPropagation {
 
         /** Call it before {@link #rollBack} if the response is a 401 or a redirect. The same header may then come again. */
         public void decline() {
-            if (transaction.completion.children().isEmpty()) {
-                transaction.completion.nesting().decline();
+            if (transaction.completion.children.isEmpty()) {
+                transaction.completion.nesting.declined = true;
             }
         }
 
@@ -472,7 +453,7 @@ public final class AssentPropagation {
 
         /** After the vote: a query parameter for a client that follows a redirect without the header, and so loses the vote. */
         public String proveVote() {
-            return Invitation.proveVote(keys.get(0), transaction.completion.nesting().invitation.xid());
+            return Invitation.proveVote(keys.get(0), transaction.completion.nesting.invitation.xid());
         }
 
         /** The query parameter to append to a redirect's {@code target}, so that a client can follow it with the same header. */
@@ -489,7 +470,7 @@ public final class AssentPropagation {
                     throw new JoinException(500, "cannot vote for the commit: the handler has ended the transaction", null);
                 }
                 if (!safe) {
-                    transaction.completion.nesting().claimRepetition();
+                    transaction.completion.nesting.claimRepetition();
                 }
                 jta.commit();
                 vote = "commit";
@@ -499,7 +480,7 @@ public final class AssentPropagation {
                 vote = e instanceof HeuristicMixedException ? "heuristic" : null;
                 throw new JoinException(500, "cannot vote for the commit: " + describe(e), e);
             } finally {
-                jta.setRequest(null);
+                jta.requests.set(null);
             }
         }
 
@@ -514,14 +495,14 @@ public final class AssentPropagation {
                 vote = "heuristic";
                 JtaSupport.LOG.log(Level.WARNING, "The rollback of a joined request is incomplete", e);
             } finally {
-                jta.setRequest(null);
+                jta.requests.set(null);
             }
         }
 
         /** Work of the request may commit by itself. The caller then reports a heuristic outcome. */
         public void recordEscape(String reason) {
             vote = "heuristic";
-            transaction.completion.children().recordEscape(reason);
+            transaction.completion.children.escape = reason;
             transaction.markForRollback(new AssentException("UNSUPPORTED", reason, null));
         }
 
@@ -530,10 +511,10 @@ public final class AssentPropagation {
          * first step. The handler's own response would not name that cause.
          */
         public void checkDeadlock() throws JoinException {
-            if (transaction.completion.nesting().refusal() != null) {
-                throw explainRefusal(transaction.completion.nesting().refusal());
+            if (transaction.completion.nesting.refusal() != null) {
+                throw explainRefusal(transaction.completion.nesting.refusal());
             }
-            AssentException deadlock = transaction.deadlock();
+            AssentException deadlock = transaction.deadlock;
             if (deadlock != null) {
                 throw new JoinException(409, "cannot vote for the commit: " + deadlock.getMessage(), deadlock);
             }
@@ -541,17 +522,17 @@ public final class AssentPropagation {
 
         /** The value of {@link #VOTE_HEADER}, or null if the response has none. */
         public String voteHeader() {
-            return vote == null ? null : transaction.completion.nesting().invitation.xid() + "=" + vote;
+            return vote == null ? null : transaction.completion.nesting.invitation.xid() + "=" + vote;
         }
 
         /** Whether the response needs {@link #RAN_STEP_HEADER}, by which the caller knows that no savepoint undoes it. */
         public boolean hasRunStep() {
-            return "commit".equals(vote) && transaction.completion.children().hasAnyStep();
+            return "commit".equals(vote) && transaction.completion.children.hasAnyStep();
         }
 
         /** The text for {@link #OUTSIDE_WRITE_HEADER}, by which the caller flags its rollback; or null. */
         public String outsideWrite() {
-            return "commit".equals(vote) ? transaction.completion.children().outsideWrite() : null;
+            return "commit".equals(vote) ? transaction.completion.children.outsideWrite : null;
         }
 
         /** The text of any exception but ours may contain business data. */

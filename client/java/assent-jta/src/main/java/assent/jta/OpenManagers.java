@@ -7,21 +7,9 @@ import java.util.concurrent.CopyOnWriteArrayList;
 
 /** Not part of the API. The transaction managers that have not been closed, for frameworks that look for one. */
 public final class OpenManagers {
-    private static final List<AssentJta> MANAGERS = new CopyOnWriteArrayList<>();
+    public static final List<AssentJta> ALL = new CopyOnWriteArrayList<>();
 
     private OpenManagers() {
-    }
-
-    public static void add(AssentJta jta) {
-        MANAGERS.add(jta);
-    }
-
-    public static void remove(AssentJta jta) {
-        MANAGERS.remove(jta);
-    }
-
-    public static List<AssentJta> list() {
-        return List.copyOf(MANAGERS);
     }
 
     /** The manager of the pool behind a data source or connection, or null. A routing data source may be unable to say. */

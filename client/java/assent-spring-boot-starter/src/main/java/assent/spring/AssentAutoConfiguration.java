@@ -10,7 +10,6 @@ import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.boot.DataSourceRegistrar;
 import assent.spring.internal.boot.FirstMigration;
-import assent.spring.internal.boot.ForeignDataSourceCheck;
 import assent.spring.internal.pools.ForeignPools;
 import assent.spring.internal.pools.GuardSupport;
 import assent.spring.steps.StepConfiguration;
@@ -93,6 +92,12 @@ public class AssentAutoConfiguration {
         return new GuardSupport(beans);
     }
 
+    @Bean
+    @ConditionalOnClass(name = "org.flywaydb.core.Flyway")
+    static FirstMigration assentFirstMigration() {
+        return new FirstMigration();
+    }
+
     /** An application that only uses the client keeps its own pool and transaction manager. */
     static final class UsesJta implements Condition {
         @Override
@@ -137,13 +142,8 @@ public class AssentAutoConfiguration {
         }
 
         @Bean
-        ForeignDataSourceCheck assentDataSourceCheck(ListableBeanFactory beans, Environment environment) {
-            return new ForeignDataSourceCheck(beans, environment);
-        }
-
-        @Bean
         TransactionManagerCheck assentTransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, Environment environment) {
-            return new TransactionManagerCheck(beans, jta, AssentProperties.bind(environment));
+            return new TransactionManagerCheck(beans, jta, environment);
         }
     }
 
@@ -155,18 +155,9 @@ public class AssentAutoConfiguration {
         AssentJta assentLocalEngine(AssentClient client, Environment environment) {
             AssentProperties properties = AssentProperties.bind(environment);
             AssentJta jta = new AssentJta(client, properties.transactionTimeout(), properties.recoveryInterval());
-            OpenManagers.remove(jta); // Hibernate must not find it
-            jta.setLocal();
+            OpenManagers.ALL.remove(jta); // Hibernate must not find it
+            jta.isLocal = true;
             return jta;
-        }
-    }
-
-    @Configuration(proxyBeanMethods = false)
-    @ConditionalOnClass(name = "org.flywaydb.core.Flyway")
-    static class Migrations {
-        @Bean
-        static FirstMigration assentFirstMigration() {
-            return new FirstMigration();
         }
     }
 

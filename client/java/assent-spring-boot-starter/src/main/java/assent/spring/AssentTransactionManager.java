@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.internal.Synchronizations;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.spring.internal.BootClasses;
@@ -29,6 +30,7 @@ import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.core.NestedExceptionUtils;
+import org.springframework.core.Ordered;
 import org.springframework.dao.CannotAcquireLockException;
 import org.springframework.transaction.NestedTransactionNotSupportedException;
 import org.springframework.transaction.TransactionDefinition;
@@ -39,7 +41,6 @@ import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionStatus;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -71,13 +72,6 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     }
 
     private record Ending(Object transaction, Views views) {
-    }
-
-    private record Restoration(Runnable restoreViews) implements TransactionSynchronization {
-        @Override
-        public void afterCompletion(int status) {
-            restoreViews.run();
-        }
     }
 
     /** If a {@code NESTED} method takes part in the thread's transaction, it has the status with which it does so. */
@@ -249,7 +243,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     @Override
     protected Object doSuspend(Object transaction) {
         int outer = suspendedTimeout.get();
-        Duration own = jta.isActive() ? jta.activeTransaction().completion.timeout() : Duration.ZERO;
+        Duration own = jta.isActive() ? jta.activeTransaction().completion.timeout : Duration.ZERO;
         Suspended suspended;
         if (BootClasses.HAS_JPA && !jta.isJoined()) {
             suspended = new Suspended(super.doSuspend(transaction), Views.find().hide(), outer);
@@ -258,7 +252,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             suspended = new Suspended(super.doSuspend(transaction),
                     () -> views.forEach(TransactionSynchronizationManager::bindResource), outer);
         }
-        if (own.compareTo(jta.defaultTimeout()) > 0) {
+        if (own.compareTo(jta.defaultTimeout) > 0) {
             suspendedTimeout.set(Math.max(outer, (int) own.toSeconds()));
         }
         return suspended;
@@ -295,7 +289,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             scope.foreign = ForeignScope.openMethod(jta, definition, true);
         }
         if (hidesViews && status.isNewSynchronization()) {
-            TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));
+            Runnable restoreViews = ending.get().views.hide();
+            Synchronizations.runAfterCompletion(Ordered.LOWEST_PRECEDENCE, outcome -> restoreViews.run());
         }
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
@@ -330,7 +325,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 JoinedMethods.find(jta, beans).leave(status);
             } catch (RuntimeException e) {
                 if (!wasMarked) { // Hibernate has marked the transaction without a cause
-                    jta.noteFirstFailure(e);
+                    jta.requireTransaction().firstFailure = e;
                 }
                 throw e;
             }
@@ -366,7 +361,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 throw e.getCause() == null ? e : new UnexpectedRollbackException("JTA transaction unexpectedly rolled back: "
                         + explainRollback(e.getCause()), markConflict(e.getCause()));
             }
-            throw jta.framework().refusesAllDoubts() ? translated : new UnexpectedRollbackException(
+            throw jta.framework.refusesAllDoubts() ? translated : new UnexpectedRollbackException(
                     "JTA transaction rolled back, because its entities could not be written: " + translated.getMessage(),
                     new RollbackException(e.getCause().getMessage()).initCause(translated));
         }

@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.OutboxWriter;
 import assent.client.Payload;
 import assent.client.Step;
+import assent.client.internal.Synchronizations;
 import assent.jta.AssentJta;
 import assent.jta.OpenManagers;
 import assent.spring.internal.BootClasses;
@@ -14,7 +15,6 @@ import assent.spring.internal.outbox.OutboxEntityManagers;
 import assent.spring.internal.outbox.OutboxJson;
 import assent.spring.internal.outbox.OutboxObserver;
 import jakarta.transaction.Status;
-import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -145,18 +145,12 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     }
 
     private Hooks findHooks() {
-        for (TransactionSynchronization registered : TransactionSynchronizationManager.getSynchronizations()) {
-            if (registered instanceof Hooks hooks && hooks.isOf(this)) {
-                return hooks;
-            }
-        }
+        Hooks own = Synchronizations.find(Hooks.class, hooks -> hooks.isOf(this));
         Hooks enclosing = suspended.get().get(TransactionSynchronizationManager.getResource(dataSource));
-        if (enclosing != null && !enclosing.completing) { // one batch keeps the order of a transaction's sends
+        if (own == null && enclosing != null && !enclosing.completing) { // one batch keeps the order of a transaction's sends
             return enclosing;
         }
-        Hooks hooks = new Hooks();
-        TransactionSynchronizationManager.registerSynchronization(hooks);
-        return hooks;
+        return own != null ? own : Synchronizations.obtain(Hooks.class, hooks -> hooks.isOf(this), Hooks::new);
     }
 
     /**
@@ -197,15 +191,10 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 return;
             }
             if (jta != null && jta.getStatus() == Status.STATUS_ACTIVE) { // behind the synchronizations that exist by then
-                jta.registerInterposedSynchronization(new BeforeCommit(() -> jta.registerInterposedSynchronization(
-                        new BeforeCommit(() -> {
-                            if (!jta.getRollbackOnly()) { // JTA goes on after a failed flush
-                                runLastStep();
-                            }
-                        }))));
+                jta.runAfterFlush(() -> jta.runAfterFlush(this::runLastStep));
                 scheduled = true;
             } else if (BootClasses.HAS_JPA) {
-                scheduled = OutboxEntityManagers.runBeforeCommit(dataSource, new BeforeCommit(this::runLastStep));
+                scheduled = OutboxEntityManagers.runBeforeCommit(dataSource, this::runLastStep);
             }
             if (HAS_LISTENERS && !scheduled && !defersStamp && batch.needsStamp()) {
                 defersStamp = OutboxCommits.runBeforeCommit(dataSource, this::stampRows);
@@ -289,17 +278,6 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                     LOG.log(Level.ERROR, "A message that was sent after its transaction's commit is lost", e);
                 }
             }
-        }
-    }
-
-    private record BeforeCommit(Runnable step) implements Synchronization {
-        @Override
-        public void beforeCompletion() {
-            step.run();
-        }
-
-        @Override
-        public void afterCompletion(int status) {
         }
     }
 }

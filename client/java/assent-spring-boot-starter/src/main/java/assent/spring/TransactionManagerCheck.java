@@ -3,38 +3,35 @@ package assent.spring;
 import assent.jta.AssentJta;
 import assent.jta.OpenManagers;
 import assent.spring.internal.BootClasses;
-import assent.spring.internal.TransactionManagers;
+import assent.spring.internal.Routes;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.jpa.RoutedEntities;
 import assent.spring.internal.pools.GuardSupport;
 import assent.spring.internal.pools.SpringFramework;
+import assent.spring.web.SpringInternals;
 import java.lang.System.Logger.Level;
 import java.util.Map;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.core.env.Environment;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
+import org.springframework.util.Assert;
 
 /**
  * An application's own transaction manager replaces the starter's. That is correct as long as each transaction writes only to
  * the database of its manager, so the pools flag or refuse the other writes; see {@link SpringFramework}.
  */
-final class TransactionManagerCheck implements SmartInitializingSingleton {
+record TransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, Environment environment)
+        implements SmartInitializingSingleton {
     private static final System.Logger LOG = System.getLogger("assent.spring");
-
-    private final ListableBeanFactory beans;
-    private final AssentJta jta;
-    private final AssentProperties properties;
-
-    TransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, AssentProperties properties) {
-        this.beans = beans;
-        this.jta = jta;
-        this.properties = properties;
-    }
+    /** Other data sources may lead to assent's pools without saying so, as a routing one does. */
+    private static final Class<?> HIKARI = SpringInternals.findClass("com.zaxxer.hikari.HikariDataSource");
 
     @Override
     public void afterSingletonsInstantiated() {
+        AssentProperties properties = AssentProperties.bind(environment);
         Map<String, TransactionManager> managers = beans.getBeansOfType(TransactionManager.class);
         String localManager = null;
         if (managers.values().stream().noneMatch(JtaTransactionManager.class::isInstance)) {
@@ -48,16 +45,31 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
                     + "{0}", AssentTransactionManager.class.getName());
         }
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
+        if (managers.values().stream().allMatch(JtaTransactionManager.class::isInstance)) {
+            checkPrimary(primary, properties);
+        }
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
-        jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
-                properties.refusesAllDoubts()));
+        jta.framework = new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
+                properties.refusesAllDoubts());
         if (BootClasses.HAS_HIBERNATE) {
             beans.getBean(GuardSupport.class).foreignUnits = RoutedEntities.install(jta, beans, properties.stickyRouting());
         }
     }
 
+    /** With {@code assent.datasources}, the transactions may be meant only for those. */
+    private void checkPrimary(DataSource primary, AssentProperties properties) {
+        if (HIKARI != null && HIKARI.isInstance(primary) && (properties.isStrict() || properties.datasourceResource() != null
+                || AssentProperties.bindDatabases(environment).isEmpty())) {
+            beans.getBeansOfType(DataSource.class, false, false).forEach((name, source) -> Assert.state(
+                    source != primary || properties.outsideDatasources().contains(name),
+                    "the primary DataSource bean '" + name + "' is a HikariCP pool, whose statements would commit outside the "
+                            + "JTA transactions. Remove the bean and set spring.datasource.url, or create it with "
+                            + "AssentJta.dataSource()"));
+        }
+    }
+
     private static boolean isSideManager(TransactionManager manager, DataSource primary) {
-        DataSource source = TransactionManagers.findDataSource(manager);
+        DataSource source = Routes.findDataSource(manager);
         return source != null && source != primary && OpenManagers.findOwner(source) == null;
     }
 }

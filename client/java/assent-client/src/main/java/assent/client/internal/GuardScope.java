@@ -30,8 +30,7 @@ public final class GuardScope implements TransactionSynchronization {
     }
 
     public static boolean isOpen() {
-        return TransactionSynchronizationManager.isSynchronizationActive() && TransactionSynchronizationManager
-                .getSynchronizations().stream().anyMatch(each -> each instanceof GuardScope scope && !scope.ended);
+        return Synchronizations.find(GuardScope.class, scope -> !scope.ended) != null;
     }
 
     /** Whether an effect on this thread has left its transaction, as with {@code REQUIRES_NEW}. */

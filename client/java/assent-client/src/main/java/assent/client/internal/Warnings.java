@@ -15,14 +15,10 @@ public enum Warnings {
         log = System.getLogger(logger);
     }
 
-    public void warn(String format, Object... values) {
-        log.log(Level.WARNING, format, values);
-    }
-
     /** Once for each format, whatever its values are. */
     public void logOnce(String format, Object... values) {
         if (logged.add(format)) {
-            warn(format, values);
+            log.log(Level.WARNING, format, values);
         }
     }
 }

@@ -73,8 +73,8 @@ final class AtCheck {
                 work.others++;
             }
         }
-        if (completion.children().hasWrites() || completion.children().hasAnyStep()
-                || branches.size() < completion.branches().size()) {
+        if (completion.children.hasWrites() || completion.children.hasAnyStep()
+                || branches.size() < completion.branches.size()) {
             work.others++;
         }
         if (isConfirmed && work.writes != writesAtBegin) {

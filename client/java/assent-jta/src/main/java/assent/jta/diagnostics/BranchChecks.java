@@ -10,7 +10,6 @@ import assent.jta.internal.engine.TableWatch;
 import assent.jta.internal.sql.VoteQueries;
 import assent.jta.internal.sql.WrittenTables;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.Arrays;
@@ -20,6 +19,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -42,7 +42,7 @@ public final class BranchChecks extends TableWatch {
     private static final int CALLER_FRAMES = 22;
     private static final boolean HAS_JDBI = BranchChecks.class.getResource("/org/jdbi/v3/core/Jdbi.class") != null;
 
-    public final UpdatedTables updatedTables = new UpdatedTables();
+    public final Set<String> updatedTables = new TreeSet<>(String.CASE_INSENSITIVE_ORDER);
     final MissedIncrements increments = new MissedIncrements();
     final StepChecks stepChecks;
     private final JtaChecks checks;
@@ -99,7 +99,7 @@ public final class BranchChecks extends TableWatch {
     }
 
     static BranchChecks of(Pool.Lease lease) {
-        return (BranchChecks) lease.tables();
+        return (BranchChecks) lease.tables;
     }
 
     @Override
@@ -108,7 +108,7 @@ public final class BranchChecks extends TableWatch {
             earlierWrites = writes;
         } else if (method.equals("close") && earlierWrites >= 0) {
             if (writes > earlierWrites) {
-                checks.doubts.doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name() + " is closed after "
+                checks.doubts.doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name + " is closed after "
                         + "setAutoCommit(false) and a write. Within a JTA transaction or a joined request, that does not roll "
                         + "back. To discard the write, use a savepoint; otherwise remove setAutoCommit()");
             }
@@ -117,12 +117,12 @@ public final class BranchChecks extends TableWatch {
             noteSchema(handle, args[0]);
         } else if (HAS_JDBI && method.equals("getAutoCommit") && Jdbc.isCalledBy(CALLER_FRAMES, frame ->
                 frame.getClassName().equals("org.jdbi.v3.core.Handle") && frame.getMethodName().equals("inTransaction"))) {
-            checks.reportListedDoubt(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi runs a transaction at " + resource.name() + " within "
+            checks.reportListedDoubt(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi runs a transaction at " + resource.name + " within "
                     + "a JTA transaction, and so does not roll back. If its exception is caught, its writes commit. Let the "
                     + "exception pass, or use a savepoint");
         } else if (schemaHandle != null && method.matches("prepare.*|createStatement") && schemaHandle.isClosed()
                 && OwnSql.find() != OwnSql.GUARD) { // another pool would have reset that connection
-            checks.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " uses the schema or catalog "
+            checks.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name + " uses the schema or catalog "
                     + "of a closed connection, because a transaction has only one. Restore it before close()");
         }
     }
@@ -133,7 +133,7 @@ public final class BranchChecks extends TableWatch {
         schemaHandle = isInitial ? null : handle;
         if (!isInitial && !hadSchema && countStatements() > 0
                 && Jdbc.isCalledBy(CALLER_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate."))) {
-            checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " has run before Hibernate "
+            checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name + " has run before Hibernate "
                     + "chose its tenant's schema, which under JTA happens only at Hibernate's first use. If it is meant for the "
                     + "tenant, give it a data source that chooses the schema");
         }
@@ -151,7 +151,7 @@ public final class BranchChecks extends TableWatch {
     @Override
     protected void noteStatement(String sql, Object result, SQLException error) throws SQLException {
         super.noteStatement(sql, result, error);
-        boolean isStep = transaction.completion.step() != null;
+        boolean isStep = transaction.completion.step != null;
         boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
         boolean changesRows = result != null && Jdbc.seemsToWrite(sql, result) && !SqlText.of(sql).isControl;
         if (isStep && (changesRows || !isQuery || sql == null || sql.indexOf(';') >= 0)) {
@@ -170,10 +170,10 @@ public final class BranchChecks extends TableWatch {
 
     private void noteResult(String sql, Object result, boolean isQuery, boolean changesRows) throws SQLException {
         SqlText text = SqlText.of(sql);
-        boolean isNested = transaction.completion.isNested();
+        boolean isNested = transaction.completion.nested;
         firstQuery = hasQueried ? firstQuery : facts.findBoundary();
         hasQueried |= isQuery;
-        updatedTables.noteResult(sql, result);
+        MissedIncrements.noteUpdate(sql, result, updatedTables);
         writes += changesRows ? 1 : 0;
         hasCountedRows |= changesRows && !isQuery;
         hasMissedRows |= !changesRows && isNested && text.startsWithWrite;
@@ -185,7 +185,7 @@ public final class BranchChecks extends TableWatch {
         if (OwnSql.find() != null || isAllocatingIds()) {
             return;
         }
-        if (transaction.completion.step() == null) {
+        if (transaction.completion.step == null) {
             increments.noteResult(sql, result);
         } else if (changesRows || text.startsWithWrite) {
             noteChange(Jdbc.TARGET.matcher(sql), changesRows, JOINED_UPDATE.matcher(sql).lookingAt() ? null : result);
@@ -216,7 +216,7 @@ public final class BranchChecks extends TableWatch {
             unusedLocks.remove(target.group(2).toLowerCase(Locale.ROOT));
         }
         if (takesLock && sql.contains("pg_try_advisory") && !listHidden().isEmpty()) {
-            checks.reportDoubt(DoubtfulWork.LOCKS, "a statement tries a lock at " + resource.name() + " that another request of "
+            checks.reportDoubt(DoubtfulWork.LOCKS, "a statement tries a lock at " + resource.name + " that another request of "
                     + "its transaction may hold until the commit, so it may skip its work. Do both in one request");
         }
         Matcher brief = (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql);
@@ -247,7 +247,7 @@ public final class BranchChecks extends TableWatch {
     @Override
     protected void noteVote(VoteQueries.Vote vote) throws SQLException {
         super.noteVote(vote);
-        if (vote == VoteQueries.Vote.READ && transaction.completion.isNested() || vote == VoteQueries.Vote.READ_SERIALIZABLE) {
+        if (vote == VoteQueries.Vote.READ && transaction.completion.nested || vote == VoteQueries.Vote.READ_SERIALIZABLE) {
             checkNotifications("a branch without a write");
         }
         stepChecks.verify(vote == VoteQueries.Vote.WROTE);
@@ -261,20 +261,16 @@ public final class BranchChecks extends TableWatch {
 
     /** Whether it is a branch in AT mode. With {@code asks}, a round trip shows that at MariaDB or MySQL. */
     boolean isAt(boolean asks) throws SQLException {
-        if (asks && !isAtBranch && session.isMysql()) {
-            try (PreparedStatement query = session.driver.prepareStatement(
-                    "select 1 from dual where @assent_at_xid is not null")) {
-                if (session.run(query, query::executeQuery).next()) {
-                    noteAtCall();
-                    noteAtBranch();
-                }
-            }
+        if (asks && !isAtBranch && session.isMysql()
+                && !session.listRows("select 1 from dual where @assent_at_xid is not null").isEmpty()) {
+            noteAtCall();
+            noteAtBranch();
         }
         return isAtBranch || isConfirmedAt();
     }
 
     boolean isConfirmedAt() {
-        return lease.ballot().hasVotedAsAt();
+        return lease.ballot.hasVotedAsAt();
     }
 
     /** Whether it has done other work than changing rows itself, as far as that concerns an AT branch of its thread. */
@@ -284,10 +280,6 @@ public final class BranchChecks extends TableWatch {
 
     boolean isAborted() {
         return session.isPostgresql() && stepChecks.hasCaughtError();
-    }
-
-    public boolean mayHaveChangedSchema() {
-        return session.mayHaveChangedSchema();
     }
 
     long countWrites() {
@@ -303,7 +295,7 @@ public final class BranchChecks extends TableWatch {
             isBehindLock = false;
             if (isStale) {
                 checks.reportListedDoubt(DoubtfulWork.LOCKS, "a transaction locks a row in another database, and then reads "
-                        + resource.name() + " from a snapshot that is older than the lock, so it misses the work of the lock's "
+                        + resource.name + " from a snapshot that is older than the lock, so it misses the work of the lock's "
                         + "previous holder. Take the lock before the first read, or read with SELECT FOR UPDATE");
             }
         }
@@ -341,18 +333,13 @@ public final class BranchChecks extends TableWatch {
 
     /** PostgreSQL: whether only queries seem to have written, and its counts, which may include earlier work, deny that. */
     boolean hasOnlyEmptyQueries() throws SQLException {
-        if (hasCountedRows || !session.isPostgresql() || session.isExposed()) {
-            return false;
-        }
-        try (PreparedStatement statement = session.driver.prepareStatement(CHANGED_TABLES)) {
-            return !session.run(statement, statement::executeQuery).next();
-        }
+        return !hasCountedRows && session.isPostgresql() && !session.isExposed() && session.listRows(CHANGED_TABLES).isEmpty();
     }
 
     /** The branch commits before the decision, because it is {@code what}. */
     void checkNotifications(String what) {
         if (hasNotified) {
-            checks.doubts.doubtCommit(DoubtfulWork.SEPARATE_WRITES, what + " runs NOTIFY at " + resource.name()
+            checks.doubts.doubtCommit(DoubtfulWork.SEPARATE_WRITES, what + " runs NOTIFY at " + resource.name
                     + ", which is delivered even if the transaction rolls back. Use the outbox");
         }
     }
@@ -391,19 +378,19 @@ public final class BranchChecks extends TableWatch {
         if (!indirect.isEmpty()) {
             unseen.compare(missedByTriggers, lease.pool(), session, indirect, List.of());
         }
-        List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
-        if (transaction.completion.isNested()) {
+        List<String> writes = wrote && transaction.completion.nested ? listWrites() : List.of();
+        if (transaction.completion.nested) {
             verifyRequest(!writes.isEmpty());
-            if (hasLocked() && transaction.completion.children().mustCommitFirst()) {
+            if (hasLocked() && transaction.completion.children.mustCommitFirst()) {
                 checks.reportRequest(DoubtfulWork.LOCKS, transaction,
-                    "may rely on its locks at " + resource.name() + " for a write in "
+                    "may rely on its locks at " + resource.name + " for a write in "
                         + "another service, but the cluster commits them in any order. Lock the rows in that service");
             }
         } else if (hasBriefLock && !transaction.votedWrites.isEmpty()) {
-            checks.reportDoubt(DoubtfulWork.LOCKS, "a caller's lock at " + resource.name() + " ends before its requests "
+            checks.reportDoubt(DoubtfulWork.LOCKS, "a caller's lock at " + resource.name + " ends before its requests "
                     + "commit, so the lock's next holder misses their writes. Lock the rows in the called service");
         } else if (hasSharedLock && writesElsewhere()) {
-            checks.reportDoubt(DoubtfulWork.LOCKS, "a shared lock at " + resource.name() + " ends at the prepare, so "
+            checks.reportDoubt(DoubtfulWork.LOCKS, "a shared lock at " + resource.name + " ends at the prepare, so "
                     + "the lock's next holder misses the writes in another database. Use SELECT FOR UPDATE");
         }
         if (!writes.isEmpty()) {
@@ -422,18 +409,18 @@ public final class BranchChecks extends TableWatch {
             return;
         }
         if (hasBriefLock || hasLocked() && !wrote && !session.isPostgresql()) {
-            checks.report(Diagnostics.Finding.BRIEF_LOCK, resource.name());
+            checks.report(Diagnostics.Finding.BRIEF_LOCK, resource.name);
         } else if (writesElsewhere && !(unusedLocks.isEmpty() && readUnderLocks.isEmpty())) {
             checks.reportRequest(DoubtfulWork.LOCKS, transaction,
-                    "may rely on its locks at " + resource.name() + " for a write in "
+                    "may rely on its locks at " + resource.name + " for a write in "
                     + "another database, but the cluster commits them in any order. Lock each row in its own database");
         }
         if (hasQueriedAgain && (hasLaterWrite || !session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
-            unseen.report("a joined request reads " + resource.name() + " from the snapshot of an earlier method or query, and "
+            unseen.report("a joined request reads " + resource.name + " from the snapshot of an earlier method or query, and "
                     + "so may return or store outdated values. Make the handler one @Transactional method that locks its "
                     + "rows, or give the database the isolation level READ COMMITTED");
         } else if (usedOldSetting) {
-            unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "
+            unseen.report("a joined request uses " + resource.name + " with the SET LOCAL of an earlier method, which lasts "
                     + "until the request ends. Repeat the setting in each method");
         } else if (facts.countLocalTransactions() > 1 && facts.route != null) {
             checks.reportRequest(DoubtfulWork.LOCAL_TRANSACTIONS, transaction,

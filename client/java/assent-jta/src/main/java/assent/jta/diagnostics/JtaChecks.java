@@ -74,8 +74,8 @@ public class JtaChecks implements Diagnostics {
     }
 
     AssentException failRequest(AssentException refusal) {
-        if (jta.findRequest() != null) { // its handler may hide the exception of work that has suspended it
-            jta.findRequest().markForRollback(refusal);
+        if (jta.requests.get() != null) { // its handler may hide the exception of work that has suspended it
+            jta.requests.get().markForRollback(refusal);
         }
         return refusal;
     }
@@ -92,8 +92,8 @@ public class JtaChecks implements Diagnostics {
 
     /** The thread uses a cache that knows nothing of transactions. */
     public void noteCacheUse() {
-        if (jta.findRequest() != null) {
-            TransactionFacts.of(jta.findRequest()).usesCache = true;
+        if (jta.requests.get() != null) {
+            TransactionFacts.of(jta.requests.get()).usesCache = true;
         }
     }
 
@@ -167,11 +167,11 @@ public class JtaChecks implements Diagnostics {
     @Override
     public void checkVotes(GlobalTransaction transaction, List<Branch> writers) throws SQLException {
         TransactionFacts facts = TransactionFacts.of(transaction);
-        Children children = transaction.completion.children();
+        Children children = transaction.completion.children;
         facts.atCheck.verify(this, facts.listBranches(), transaction.completion);
         boolean isGlobal = children.hasWrites() || children.hasAnyStep()
                 || (writers.size() > 1 || transaction.completion.spansServices())
-                && writers.stream().anyMatch(branch -> branch.lease == null || branch.lease.tables().hasChangedRows());
+                && writers.stream().anyMatch(branch -> branch.lease == null || branch.lease.tables.hasChangedRows());
         for (BranchChecks branch : facts.listBranches()) {
             if (isGlobal) {
                 branch.increments.report(doubts, DoubtfulWork.EMPTY_ACTIONS);
@@ -186,14 +186,14 @@ public class JtaChecks implements Diagnostics {
     public void checkDecision(GlobalTransaction transaction) {
         TransactionFacts facts = TransactionFacts.of(transaction);
         facts.commitChecks.forEach(Runnable::run);
-        if (facts.lastCheck != null && transaction.completion.children().outsideWrite() == null) {
+        if (facts.lastCheck != null && transaction.completion.children.outsideWrite == null) {
             facts.lastCheck.run();
         }
     }
 
     @Override
     public void noteSuspension(GlobalTransaction transaction) {
-        if (transaction != null && (transaction.isOfGuard || transaction.completion.step() != null)
+        if (transaction != null && (transaction.isOfGuard || transaction.completion.step != null)
                 && (effects.get() == null || !effects.get().isActive())) {
             effects.set(transaction);
         }
@@ -210,7 +210,7 @@ public class JtaChecks implements Diagnostics {
     private void checkEffect(GlobalTransaction transaction, String sql) {
         GlobalTransaction effect = effects.get();
         if (effect == null || !effect.isActive() || OwnSql.find() != null || !Jdbc.startsWithWrite(sql)
-                || transaction != null && (transaction.isOfGuard || transaction.completion.step() != null) || isAllocatingIds()) {
+                || transaction != null && (transaction.isOfGuard || transaction.completion.step != null) || isAllocatingIds()) {
             return;
         }
         try {

@@ -9,7 +9,10 @@ import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Not part of the API. The tables in which an update such as {@code balance = balance - 30} has matched no row or failed. */
+/**
+ * Not part of the API. Reads from the counts of statements which updates have matched rows. It keeps the tables in which one
+ * such as {@code balance = balance - 30} has matched none or failed.
+ */
 public final class MissedIncrements {
     /** Its groups are the column and the sign. */
     public static final Pattern INCREMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*=\\s*\\(?(?:\\w+\\.)?[`\"]?\\1[`\"]?\\s*([-+])");
@@ -37,6 +40,14 @@ public final class MissedIncrements {
             tables.remove(target.group(2));
         } else if (hasMissed && INCREMENT.matcher(text).find()) {
             (result == null ? failed : tables).add(target.group(2));
+        }
+    }
+
+    /** Adds the table in which an update or a delete has matched rows, and so has locked them. */
+    public static void noteUpdate(String sql, Object result, Set<String> updatedTables) {
+        Matcher target = Jdbc.TARGET.matcher(String.valueOf(sql));
+        if (result instanceof Number count && count.longValue() > 0 && target.lookingAt() && target.group(1) == null) {
+            updatedTables.add(target.group(2));
         }
     }
 

@@ -80,7 +80,7 @@ final class StepChecks {
 
     /** Call it before each statement of the application. */
     void prepareStatement(String sql) throws SQLException {
-        if (facts.doubt != null && facts.doubt.expectsChange() && !hasTriedChange) {
+        if (facts.doubt != null && facts.doubt.expectsChange && !hasTriedChange) {
             hasTriedChange = Jdbc.startsWithWrite(sql);
             baseline = baseline < 0 && !hasTriedChange && session.isMysql() ? countWrites() : baseline;
         }
@@ -90,7 +90,7 @@ final class StepChecks {
     void noteStatement(String sql, SQLException error) {
         if (facts.stepResources.contains(resource) && sql != null && OwnSql.find() == null) {
             if (LAST_ID.matcher(sql).find()) {
-                checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " asks for the "
+                checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name + " asks for the "
                         + "last generated id after a step, which has its own connection. Let the step return its id");
             }
             if (DRAWS_ID.matcher(sql).find()) {
@@ -98,12 +98,12 @@ final class StepChecks {
             }
         }
         if (sql != null && error == null && OwnSql.find() == null
-                && (transaction.completion.step() != null || !facts.releasedLocks.isEmpty())) {
+                && (transaction.completion.step != null || !facts.releasedLocks.isEmpty())) {
             checkReleasedLocks(Jdbc.TARGET.matcher(sql));
         }
         hasSetting = hasSetting || sql != null && OwnSql.find() == null && SETTING.matcher(sql).lookingAt();
         if (session.isMysql() && error == null && sql != null && SETS_ISOLATION.matcher(sql).lookingAt()) {
-            checks.doubts.doubtCommit(DoubtfulWork.LOCKS, "a statement sets the isolation level at " + resource.name()
+            checks.doubts.doubtCommit(DoubtfulWork.LOCKS, "a statement sets the isolation level at " + resource.name
                     + ", but the transaction has begun and keeps its level. Use the isolation of @Transactional");
         }
         if (error != null && OwnSql.find() == null) {
@@ -129,21 +129,21 @@ final class StepChecks {
             return;
         }
         Table table = new Table(resource, target.group(2).toLowerCase(Locale.ROOT));
-        LocalStep step = transaction.completion.step();
+        LocalStep step = transaction.completion.step;
         targets.add(table.name);
         boolean isReleased = facts.releasedLocks.contains(table)
                 || step != null && step.listSuspended().stream().anyMatch(caller -> TransactionFacts.of(caller)
                         .releasedLocks.contains(table));
         if (isReleased && target.group(1) == null && !tables.mayHaveLocked(table.name)) {
             checks.doubts.doubtCommit(DoubtfulWork.LOCKS, "a step locks rows of " + table.name + " at "
-                    + resource.name() + ", which its caller or a later step then changes without a lock. A step's locks end "
+                    + resource.name + ", which its caller or a later step then changes without a lock. A step's locks end "
                     + "when it returns, so concurrent transactions pass its check too. Lock, check and write in one step");
         }
     }
 
     /** Call it after the application's last statement. It throws if a doubt is to be refused. */
     void verify(boolean wrote) throws SQLException {
-        LocalStep step = transaction.completion.step();
+        LocalStep step = transaction.completion.step;
         for (Use use : facts.stepUses) {
             if (use.resource == resource && tables.countStatements() > 0) {
                 compare(use, tables.listTables(wrote));
@@ -152,7 +152,7 @@ final class StepChecks {
         if (step == null || facts.doubt == null) {
             return;
         }
-        if (session.hasChangedSchema() && facts.doubt.losesSchema()) {
+        if (session.hasChangedSchema() && facts.doubt.losesSchema) {
             facts.doubt.warn("it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
                     + "callbacks may use another one");
         }
@@ -160,38 +160,38 @@ final class StepChecks {
             facts.doubt.report("it or its callback has caught an SQL error with the state " + caught.getSQLState() + ", and "
                     + "then counts as done. Let the exception pass, or roll back to a savepoint");
         }
-        if (facts.doubt.expectsChange() && transaction.completion.branches().get(0).resource == resource
-                && (tables.countStatements() > 0 || transaction.hasCalledOthers || facts.doubt.hasReturnedValue()
-                        || facts.doubt.compensates()) && !hasChangedRows()) {
-            facts.doubt.warn(facts.doubt.compensates() ? "its compensation has changed no row although the step has, but "
+        if (facts.doubt.expectsChange && transaction.completion.branches.get(0).resource == resource
+                && (tables.countStatements() > 0 || transaction.hasCalledOthers || facts.doubt.hasReturnedValue
+                        || facts.doubt.compensates) && !hasChangedRows()) {
+            facts.doubt.warn(facts.doubt.compensates ? "its compensation has changed no row although the step has, but "
                     + "counts as done. Throw or return false to have it repeated"
                     : "it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
                     + "by throwing, let the compensation take the result, or declare alwaysCompensate for an effect elsewhere. "
                     + "The steps and listed services that it calls are undone without its compensation");
-        } else if (facts.doubt.expectsChange() && !facts.doubt.compensates() && tables.countStatements() > 0
-                && transaction.completion.branches().get(0).resource == resource
+        } else if (facts.doubt.expectsChange && !facts.doubt.compensates && tables.countStatements() > 0
+                && transaction.completion.branches.get(0).resource == resource
                 && (tables.getChanges().missedUpdates() != 0 || tables.hasOnlyEmptyQueries())) {
             facts.doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS, "one of its writes has changed no row, but a rollback "
                     + "runs its entire compensation. Check the number of rows and throw, or let the compensation take the "
                     + "result");
-        } else if (facts.doubt.expectsChange() && transaction.completion.branches().get(0).resource == resource
+        } else if (facts.doubt.expectsChange && transaction.completion.branches.get(0).resource == resource
                 && !hasChangedRows()) {
             facts.doubt.noteNoStatement();
         }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);
             if (lease != null && lease.session.mayHaveChangedSchema() && !session.mayHaveChangedSchema()) {
-                checks.reportListedDoubt(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name() + ", which "
+                checks.reportListedDoubt(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name + ", which "
                         + "lacks its caller's search path or database. Choose that in the step and its callbacks too");
             }
             if (lease != null && BranchChecks.of(lease).stepChecks.hasSetting && !hasSetting) {
-                checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name()
+                checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name
                         + ", which lacks a variable that its caller has set. Set that in the step and its callbacks too");
             }
             TransactionFacts.of(caller).stepResources.add(resource);
             tables.listLockedTables().stream().filter(table -> !targets.contains(table))
                     .forEach(table -> TransactionFacts.of(caller).releasedLocks.add(new Table(resource, table)));
-            long earlier = lease == null ? 0 : lease.tables().countStatements();
+            long earlier = lease == null ? 0 : lease.tables.countStatements();
             if (lease != null || TransactionFacts.of(caller).holdsEntities) {
                 TransactionFacts.of(caller).stepUses.add(new Use(resource, tables.listTables(wrote), earlier, lease != null
                         && lease.hasFence(),
@@ -219,7 +219,7 @@ final class StepChecks {
     private void compare(Use use, Map<String, Boolean> own) throws SQLException {
         for (Map.Entry<String, Boolean> table : use.tables.entrySet()) {
             Boolean written = own.get(table.getKey());
-            String name = table.getKey().equals(WrittenTables.ANY) ? "the database " + resource.name() + " (for steps, one of "
+            String name = table.getKey().equals(WrittenTables.ANY) ? "the database " + resource.name + " (for steps, one of "
                     + "MariaDB or MySQL counts as one table)" : "the table " + table.getKey();
             if (Boolean.TRUE.equals(written)) {
                 use.doubt.report("it uses " + name + ", to which its caller may write in a transaction of its own. The step "

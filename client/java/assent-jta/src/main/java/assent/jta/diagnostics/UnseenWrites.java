@@ -80,7 +80,7 @@ public final class UnseenWrites {
         }
         Pool.Lease lease = request.completion.findLease(resource);
         if (!TableWatch.isPlainInsert(sql)) {
-            if (lease != null && !session.isMysql() && !lease.tables().listWrites().isEmpty()) {
+            if (lease != null && !session.isMysql() && !lease.tables.listWrites().isEmpty()) {
                 report(describeMiss(WrittenTables.describeDatabase(resource, "the statement runs outside any transaction")));
             }
             compare(listHidden(null), pool, session, List.of(), List.of(sql == null ? Catalog.UNKNOWN : sql));
@@ -122,14 +122,14 @@ public final class UnseenWrites {
 
     /** A joined request has written. */
     void checkCaches() {
-        if (jta.caches().stream().anyMatch(BooleanSupplier::getAsBoolean)) {
+        if (jta.caches.stream().anyMatch(BooleanSupplier::getAsBoolean)) {
             report("a joined request writes, but Hibernate's second-level cache does not learn of the commit, and may keep the "
                     + "old rows. Do not cache entities or queries that joined requests change");
         }
     }
 
     void report(String reason) {
-        if (jta.refusesUnseenWrites || !jta.allowsUnseenWrites && jta.framework().refusesAllDoubts()) {
+        if (jta.refusesUnseenWrites || !jta.allowsUnseenWrites && jta.framework.refusesAllDoubts()) {
             throw checks.failRequest(new AssentException("CONFLICT", reason + DECLARATION, null));
         } else if (!jta.allowsUnseenWrites) {
             DoubtPolicy.logFinding(addRoute(reason) + DECLARATION);
@@ -137,7 +137,7 @@ public final class UnseenWrites {
     }
 
     private String addRoute(String reason) {
-        Supplier<String> route = jta.findRequest() == null ? null : TransactionFacts.of(jta.findRequest()).route;
+        Supplier<String> route = jta.requests.get() == null ? null : TransactionFacts.of(jta.requests.get()).route;
         return route == null ? reason : reason + " (route: " + route.get() + ")";
     }
 }

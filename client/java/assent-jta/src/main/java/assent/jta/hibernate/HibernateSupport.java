@@ -45,7 +45,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
 
     @Override
     public void contribute(StandardServiceRegistryBuilder builder) {
-        if (!OpenManagers.list().isEmpty() && !builder.getSettings().containsKey(PLATFORM + "_resolver")) {
+        if (!OpenManagers.ALL.isEmpty() && !builder.getSettings().containsKey(PLATFORM + "_resolver")) {
             builder.addInitiator(new ResolverInitiator());
         }
     }
@@ -54,7 +54,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
     public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
         ServiceRegistry services = context.getServiceRegistry();
         Map<String, Object> settings = services.getService(ConfigurationService.class).getSettings();
-        AssentJta jta = settings.get(TENANT_PROVIDER) != null && !OpenManagers.list().isEmpty()
+        AssentJta jta = settings.get(TENANT_PROVIDER) != null && !OpenManagers.ALL.isEmpty()
                 ? findTenantManager(services) : findManager(settings);
         if (jta == null) {
             return;
@@ -71,7 +71,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         }
         repeatFlushes(jta, factory.getEventEngine().getListenerRegistry().getEventListenerGroup(EventType.FLUSH));
         FailedLoads.install(jta, factory.getEventEngine().getListenerRegistry().getEventListenerGroup(EventType.LOAD));
-        jta.caches().add(() -> factory.isOpen() && factory.getSessionFactoryOptions().isSecondLevelCacheEnabled()
+        jta.caches.add(() -> factory.isOpen() && factory.getSessionFactoryOptions().isSecondLevelCacheEnabled()
                 && !Objects.requireNonNullElse(factory.getCache().getCacheRegionNames(), Set.of()).isEmpty());
     }
 
@@ -139,7 +139,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                 || !services.getService(TransactionCoordinatorBuilder.class).isJta()) {
             return standard;
         }
-        List<AssentJta> managers = OpenManagers.list();
+        List<AssentJta> managers = List.copyOf(OpenManagers.ALL);
         if (managers.size() != 1) {
             throw new HibernateException("cannot tell which of " + managers.size() + " assent transaction managers this "
                     + "persistence unit belongs to. Set " + PLATFORM + " to an AssentJtaPlatform");

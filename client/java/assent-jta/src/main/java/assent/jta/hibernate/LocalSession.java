@@ -52,7 +52,7 @@ final class LocalSession implements SessionEventListener {
     }
 
     static void install(AssentJta jta, EventListenerRegistry events) {
-        jta.addBeginListener(AT_BEGIN);
+        jta.beginListeners.add(AT_BEGIN);
         EventType.values().stream().filter(type -> EVENTS.contains(type.eventName())).forEach(type -> listen(jta, events, type));
     }
 

@@ -1,10 +1,8 @@
 package assent.jta.internal;
 
 import java.sql.SQLException;
-import java.sql.SQLFeatureNotSupportedException;
 import java.util.Objects;
 import java.util.function.Supplier;
-import java.util.logging.Logger;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
 
@@ -32,10 +30,5 @@ public final class GivenXaDataSource extends FixedDataSource implements XADataSo
     @Override
     public XAConnection getXAConnection(String user, String password) throws SQLException {
         return target.getXAConnection(user, password);
-    }
-
-    @Override
-    public Logger getParentLogger() throws SQLFeatureNotSupportedException {
-        return target.getParentLogger();
     }
 }

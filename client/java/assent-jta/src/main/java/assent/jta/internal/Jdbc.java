@@ -7,6 +7,7 @@ import java.lang.reflect.Proxy;
 import java.sql.ResultSet;
 import java.util.Arrays;
 import java.util.List;
+import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
@@ -26,6 +27,17 @@ public final class Jdbc {
 
     public static <T> T createProxy(Class<T> type, InvocationHandler handler) {
         return type.cast(Proxy.newProxyInstance(Jdbc.class.getClassLoader(), new Class<?>[] {type}, handler));
+    }
+
+    /** Implements an interface of callbacks whose methods differ between versions. The handler gets the first argument. */
+    public static <T> T createCallback(Class<T> type, Consumer<Object> handler) {
+        return type.cast(Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, args) -> {
+            if (method.getDeclaringClass() == Object.class) {
+                return method.getName().equals("equals") ? self == args[0] : method.invoke(handler);
+            }
+            handler.accept(args[0]);
+            return null;
+        }));
     }
 
     public static Object forward(Object target, Method method, Object[] args) throws Throwable {

@@ -2,8 +2,8 @@ package assent.spring.diagnostics;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.jta.diagnostics.SentRequests;
 import assent.jta.diagnostics.TransactionFacts;
-import assent.spring.diagnostics.web.SentRequests;
 import assent.spring.internal.pools.SpringFramework;
 import java.util.function.Consumer;
 import org.springframework.beans.factory.BeanFactory;

@@ -56,7 +56,7 @@ public class DiagnosticsConfiguration {
         }
         MethodChecks checks = new MethodChecks(jta, beans, guards, workers);
         workers.checks = checks;
-        jta.setDiagnostics(checks);
+        jta.diagnostics = checks;
         return checks;
     }
 

@@ -2,6 +2,7 @@ package assent.spring.diagnostics;
 
 import assent.client.Call;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.DoubtPolicy;
 import assent.jta.diagnostics.DoubtPolicy.Refusal;
@@ -167,12 +168,7 @@ public final class GuardedWork {
                 checkChanges();
             }
             // It follows the application's callbacks, which are part of the first call's work.
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void afterCompletion(int status) {
-                    close();
-                }
-            });
+            Synchronizations.runAfterCompletion(LOWEST_PRECEDENCE, status -> close());
         }
 
         @Override

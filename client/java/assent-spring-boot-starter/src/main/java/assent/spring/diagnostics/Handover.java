@@ -1,6 +1,7 @@
 package assent.spring.diagnostics;
 
 import assent.client.AssentException;
+import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.DoubtPolicy.Refusal;
 import assent.jta.diagnostics.JtaChecks;
@@ -58,17 +59,8 @@ public final class Handover implements WorkerWrites.Origin, TransactionSynchroni
 
     /** That of the thread's transaction, or null if Spring does not know the transaction. */
     public static Handover find(JtaChecks checks, boolean failsSteps) {
-        if (!TransactionSynchronizationManager.isSynchronizationActive()) {
-            return null;
-        }
-        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (each instanceof Handover handover) {
-                return handover.noteTask();
-            }
-        }
-        Handover handover = new Handover(checks, failsSteps);
-        TransactionSynchronizationManager.registerSynchronization(handover);
-        return handover.noteTask();
+        return !TransactionSynchronizationManager.isSynchronizationActive() ? null
+                : Synchronizations.obtain(Handover.class, any -> true, () -> new Handover(checks, failsSteps)).noteTask();
     }
 
     private synchronized Handover noteTask() {

@@ -2,11 +2,11 @@ package assent.spring.diagnostics;
 
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.BulkInserts;
 import assent.jta.diagnostics.DoubtPolicy;
 import assent.jta.diagnostics.MissedIncrements;
-import assent.jta.diagnostics.UpdatedTables;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.sql.ServerWrites.Execution;
 import assent.spring.internal.pools.ForeignConnection;
@@ -17,10 +17,10 @@ import java.sql.Statement;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** The errors, savepoints and increments within a transaction of a manager other than assent's. */
 public final class LocalChecks implements TransactionSynchronization {
@@ -31,7 +31,7 @@ public final class LocalChecks implements TransactionSynchronization {
     private static final Pattern SAVEPOINT = Pattern.compile(Jdbc.LEADING + "(?:savepoint|(rollback\\s+to))\\b");
 
     public final GuardSavepoints savepoints = new GuardSavepoints();
-    public final UpdatedTables updatedTables = new UpdatedTables();
+    public final Set<String> updatedTables = new TreeSet<>(String.CASE_INSENSITIVE_ORDER);
     private MissedIncrements increments = new MissedIncrements();
     private final Set<Connection> used = Collections.newSetFromMap(new IdentityHashMap<>(2));
     /** That of the first write, and whether it has rolled back since. */
@@ -54,14 +54,7 @@ public final class LocalChecks implements TransactionSynchronization {
 
     /** That of the thread's transaction, whose synchronization must be active. */
     public static LocalChecks find() {
-        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (each instanceof LocalChecks scope) {
-                return scope;
-            }
-        }
-        LocalChecks scope = new LocalChecks();
-        TransactionSynchronizationManager.registerSynchronization(scope);
-        return scope;
+        return Synchronizations.obtain(LocalChecks.class, any -> true, LocalChecks::new);
     }
 
     Object runOwnStatement(Statement statement, Connection connection, String sql, Execution execution) throws Throwable {
@@ -80,7 +73,7 @@ public final class LocalChecks implements TransactionSynchronization {
                 savepoints.noteResult(sql, result);
                 Object count = Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result;
                 increments.noteResult(sql, count);
-                updatedTables.noteResult(sql, count);
+                MissedIncrements.noteUpdate(sql, count, updatedTables);
             }
             return result;
         } catch (SQLException e) {

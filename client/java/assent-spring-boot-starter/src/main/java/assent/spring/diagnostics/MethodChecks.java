@@ -68,7 +68,7 @@ public final class MethodChecks extends JtaChecks implements MethodObserver, Sma
     @Override
     public void noteBegin(GlobalTransaction transaction) {
         super.noteBegin(transaction);
-        if (transaction.completion.isNested()) {
+        if (transaction.completion.nested) {
             noteArrival();
         }
         workers.noteTransaction();
@@ -156,7 +156,8 @@ public final class MethodChecks extends JtaChecks implements MethodObserver, Sma
         } else if (BootClasses.HAS_HIBERNATE && status.isReadOnly() && hasOtherWork() && Sessions.hasUnflushedChanges()) {
             reportDroppedChanges(TransactionSynchronizationManager.getCurrentTransactionName(), "a transaction");
         } else if (RunningMethods.findFailed() != null
-                && (jta.hasEffects() || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges())) {
+                && (jta.activeTransaction().hasCalledOthers || jta.hasChangedRows() || BootClasses.HAS_HIBERNATE
+                        && !status.isReadOnly() && ChangedSessions.hasChanges())) {
             reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, RunningMethods.findFailed() + " has thrown a checked exception, "
                     + "after which Spring commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
         }
@@ -176,7 +177,7 @@ public final class MethodChecks extends JtaChecks implements MethodObserver, Sma
     }
 
     private boolean hasOtherWork() {
-        return jta.hasEffects() || jta.getResource(WRITING_METHOD) != null;
+        return jta.activeTransaction().hasCalledOthers || jta.hasChangedRows() || jta.getResource(WRITING_METHOD) != null;
     }
 
     /** An entity may have been changed only for display. */

@@ -3,6 +3,8 @@ package assent.spring.internal;
 import static assent.spring.web.SpringInternals.findClass;
 
 import java.lang.reflect.Method;
+import java.util.List;
+import java.util.stream.Stream;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -33,10 +35,6 @@ public final class BootClasses {
             "org.springframework.boot.autoconfigure.jdbc.JdbcConnectionDetails",
             "org.springframework.boot.jdbc.autoconfigure.JdbcConnectionDetails");
 
-    /** Where and as whom to connect. */
-    public record Login(String url, String username, String password) {
-    }
-
     private BootClasses() {
     }
 
@@ -65,17 +63,9 @@ public final class BootClasses {
         return CONNECTION_DETAILS != null && hasBean(beans, CONNECTION_DETAILS);
     }
 
-    /** The database that Testcontainers, Docker Compose or the application supplies as a bean, or null. */
-    public static Login findConnectionDetails(ListableBeanFactory beans) {
-        if (!hasConnectionDetails(beans)) {
-            return null;
-        }
-        Object details = beans.getBean(CONNECTION_DETAILS);
-        return new Login(callGetter(details, "getJdbcUrl"), callGetter(details, "getUsername"),
-                callGetter(details, "getPassword"));
-    }
-
-    private static String callGetter(Object details, String name) {
-        return (String) ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(CONNECTION_DETAILS, name), details);
+    /** The URL, user and password that Testcontainers, Docker Compose or the application supplies as a bean. */
+    public static List<String> readConnectionDetails(ListableBeanFactory beans) {
+        return Stream.of("getJdbcUrl", "getUsername", "getPassword").map(name -> (String) ReflectionUtils.invokeMethod(
+                ReflectionUtils.findMethod(CONNECTION_DETAILS, name), beans.getBean(CONNECTION_DETAILS))).toList();
     }
 }

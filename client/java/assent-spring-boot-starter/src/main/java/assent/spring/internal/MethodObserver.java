@@ -9,7 +9,7 @@ public interface MethodObserver {
     MethodObserver NONE = new MethodObserver() { };
 
     static MethodObserver find(AssentJta jta) {
-        return jta.diagnostics() instanceof MethodObserver observer ? observer : NONE;
+        return jta.diagnostics instanceof MethodObserver observer ? observer : NONE;
     }
 
     /** A method has begun a transaction, or takes part in one. */

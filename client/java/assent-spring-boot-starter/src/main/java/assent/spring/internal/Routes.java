@@ -1,18 +1,18 @@
 package assent.spring.internal;
 
+import assent.client.internal.Queries;
 import assent.jta.AssentJta;
 import io.agroal.api.AgroalDataSource;
 import java.lang.reflect.Method;
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.List;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.transaction.TransactionManager;
 import org.springframework.util.ReflectionUtils;
 
-/** Finds out where a routing data source leads. */
+/** Finds out where a routing data source or a local transaction manager leads. */
 public final class Routes {
     private static final int ROUTERS_MAX = 8;
     private static final Method DETERMINE_TARGET =
@@ -27,6 +27,13 @@ public final class Routes {
 
     public static boolean isPool(DataSource source) {
         return source instanceof DescribedDataSource || source instanceof AgroalDataSource;
+    }
+
+    /** Null if it has none. The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
+    public static DataSource findDataSource(TransactionManager manager) {
+        Method getter = ReflectionUtils.findMethod(manager.getClass(), "getDataSource");
+        return getter != null && getter.trySetAccessible()
+                && ReflectionUtils.invokeMethod(getter, manager) instanceof DataSource source ? source : null;
     }
 
     /** The data source that would provide this thread's next connection, or null if a router cannot choose one now. */
@@ -58,9 +65,7 @@ public final class Routes {
 
     private static boolean isServerReadOnly(Connection connection) throws SQLException {
         boolean postgresql = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
-        try (Statement statement = connection.createStatement();
-                ResultSet row = statement.executeQuery(postgresql ? "show transaction_read_only" : "select @@read_only")) {
-            return row.next() && List.of("on", "ON", "1").contains(row.getString(1));
-        }
+        List<String> row = Queries.findRow(connection, postgresql ? "show transaction_read_only" : "select @@read_only");
+        return row != null && List.of("on", "ON", "1").contains(row.get(0));
     }
 }

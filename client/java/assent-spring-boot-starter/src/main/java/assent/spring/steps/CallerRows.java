@@ -3,28 +3,22 @@ package assent.spring.steps;
 import assent.client.AssentException;
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.internal.Queries;
 import assent.jta.internal.engine.LocalDecision;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.Map;
 import javax.sql.DataSource;
 import org.springframework.util.Assert;
 
 /** The guard row by which a caller's local commit decides its transaction, and the cluster's query for that row. */
-final class CallerRows {
-    private final StepRunner runner;
-
-    CallerRows(StepRunner runner) {
-        this.runner = runner;
-    }
-
+record CallerRows(StepRunner runner) {
     /** The thread's state that the query needs to reach the same database. */
     ObjectNode describeCaller() {
         ObjectNode payload = runner.json.createObject();
-        runner.settings().storeContexts(payload);
+        runner.settings.storeContexts(payload);
         return payload;
     }
 
@@ -32,7 +26,7 @@ final class CallerRows {
     void delegate(LocalDecision decision, DataSource source, Connection connection, ObjectNode payload) {
         try {
             runner.scope.prepareSource(source, false);
-            payload.put("source", runner.settings().findName(source)).put("catalog", String.valueOf(connection.getCatalog()))
+            payload.put("source", runner.settings.findName(source)).put("catalog", String.valueOf(connection.getCatalog()))
                     .put("identity", StepScope.findOrCreateIdentity(connection));
             Call call = runner.scope.describeCall(decision.transaction.toString(), decision.branch, "try");
             if (Guard.enter(connection, call) != Guard.Verdict.RUN) {
@@ -41,7 +35,8 @@ final class CallerRows {
         } catch (SQLException e) {
             throw StepScope.translate(e);
         }
-        runner.transactions.delegate(decision, runner.settings().url() + StepRunner.PATH + LocalDecision.CALLER, payload);
+        decision.delegate(runner.settings.url + StepRunner.PATH + LocalDecision.CALLER,
+                runner.transactions.deriveKeys(LocalDecision.CALLER, decision.branch).get(0), payload);
     }
 
     /** After the commit, on its connection. False also if that cannot tell. */
@@ -60,9 +55,9 @@ final class CallerRows {
     /** Returns 200 if the row has committed, 409 if it never will, and 425 while its transaction is running. */
     int answerQuery(Call call, JsonNode payload) throws SQLException {
         Assert.isTrue(call.op().equals("query"), "the caller has no " + call.op());
-        DataSource source = runner.settings().findSource(payload.path("source").asText());
+        DataSource source = runner.settings.findSource(payload.path("source").asText());
         try {
-            runner.settings().restoreContexts(LocalDecision.CALLER, payload);
+            runner.settings.restoreContexts(LocalDecision.CALLER, payload);
             StepScope.Database database = runner.scope.prepareSource(source, true);
             if (database.catalog().equals(payload.path("catalog").asText())
                     && database.identity().equals(payload.path("identity").asText())) {
@@ -75,16 +70,12 @@ final class CallerRows {
                 return 200;
             }
         } finally {
-            runner.settings().clearContexts();
+            runner.settings.clearContexts();
         }
     }
 
     private static boolean hasRow(Connection connection, String xid, String branch) throws SQLException {
-        try (PreparedStatement statement =
-                connection.prepareStatement("select 1 from assent_branch where xid = ? and branch = ? and state = 1")) {
-            statement.setString(1, xid);
-            statement.setString(2, branch);
-            return statement.executeQuery().next();
-        }
+        return Queries.findRow(connection, "select 1 from assent_branch where xid = ? and branch = ? and state = 1",
+                xid, branch) != null;
     }
 }

@@ -2,13 +2,14 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.Synchronizations;
 import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.engine.GlobalTransaction;
 import assent.jta.internal.engine.LocalDecision;
 import assent.spring.internal.BootClasses;
-import assent.spring.internal.TransactionManagers;
+import assent.spring.internal.Routes;
 import assent.spring.internal.jpa.EntityManagers;
 import assent.spring.internal.pools.SpringFramework;
 import com.fasterxml.jackson.databind.node.ObjectNode;
@@ -56,11 +57,11 @@ final class LocalTransactions implements Framework {
     LocalTransactions(AssentJta jta, ListableBeanFactory beans, CallerRows rows) {
         this.jta = jta;
         this.rows = rows;
-        jta.setFramework(this);
+        jta.framework = this;
         PlatformTransactionManager primary = beans.getBeanProvider(PlatformTransactionManager.class).getIfUnique();
         beans.getBeansOfType(PlatformTransactionManager.class).forEach((name, manager) -> {
             Assert.state(!(manager instanceof JtaTransactionManager), "assent.jta=false excludes the JTA bean '" + name + "'");
-            DataSource source = TransactionManagers.findDataSource(manager);
+            DataSource source = Routes.findDataSource(manager);
             if (source != null && manager instanceof AbstractPlatformTransactionManager configurable) {
                 configurable.addListener(new Listener(configurable, source));
                 managers.merge(source, manager, (first, second) -> second == primary ? second : first);
@@ -106,14 +107,7 @@ final class LocalTransactions implements Framework {
     }
 
     private static Link findLink() {
-        if (TransactionSynchronizationManager.isSynchronizationActive()) {
-            for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-                if (each instanceof Link link) {
-                    return link;
-                }
-            }
-        }
-        return null;
+        return Synchronizations.find(Link.class, any -> true);
     }
 
     private enum Phase { OPEN, COMMITTING, ENDED }
@@ -203,7 +197,7 @@ final class LocalTransactions implements Framework {
             }
             connection = holder.getConnection();
             checks = new ArrayList<>();
-            Duration timeout = holder.hasTimeout() ? Duration.ofMillis(holder.getTimeToLiveInMillis()) : jta.defaultTimeout();
+            Duration timeout = holder.hasTimeout() ? Duration.ofMillis(holder.getTimeToLiveInMillis()) : jta.defaultTimeout;
             decision = callEngine(() -> new LocalDecision(jta, timeout));
             follow(decision.transaction);
             Optional.ofNullable(TransactionSynchronizationManager.getCurrentTransactionIsolationLevel())
@@ -222,13 +216,13 @@ final class LocalTransactions implements Framework {
                 global.markForRollback(new AssentException("CONFLICT", "a method has failed during the commit", null));
             }
             decision.approve();
-            if (decision.isKnown() && status.isReadOnly()) { // it cannot write a row, and has nothing else to commit
+            if (global.completion.isKnown() && status.isReadOnly()) { // it cannot write a row, and has nothing else to commit
                 decision = null;
                 callEngine(() -> {
                     jta.commit();
                     return null;
                 });
-            } else if (decision.isKnown()) {
+            } else if (global.completion.isKnown()) {
                 rows.delegate(decision, listener.source, connection, payload);
                 isDelegated = true;
             }
@@ -257,17 +251,14 @@ final class LocalTransactions implements Framework {
         @Override
         public void suspend() {
             if (decision != null) {
-                callEngine(jta::suspend);
+                jta.swap(null);
             }
         }
 
         @Override
         public void resume() {
             if (decision != null) {
-                callEngine(() -> {
-                    jta.resume(global);
-                    return null;
-                });
+                jta.swap(global);
             }
         }
 

@@ -14,16 +14,12 @@ import java.util.Set;
  * would lose an update is repeated with the rows locked from the start.
  */
 final class Overwrites {
+    /** Whether the last attempt has failed in {@link #requireFresh}, or would have. */
+    boolean isStale;
     /** For each row by its entity name and id, what locks it in the thread's transaction. */
     private final Map<List<Object>, Runnable> locks = new HashMap<>();
     /** The entities that were loaded without a lock. A later lock does not refresh them. */
     final Set<Object> unlockedLoads = Collections.newSetFromMap(new IdentityHashMap<>(2));
-    private boolean isStale;
-
-    /** Whether the last attempt has failed in {@link #requireFresh}, or would have. */
-    boolean isStale() {
-        return isStale;
-    }
 
     /** Call it before an attempt's first query, whose snapshot would be older than the locks. */
     void lockRows() {

@@ -2,7 +2,6 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
-import assent.jta.internal.engine.StepTransactions;
 import assent.spring.internal.jpa.StepEntities;
 import assent.spring.internal.jpa.StoredRows;
 import jakarta.persistence.EntityManagerFactory;
@@ -25,19 +24,17 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
  */
 final class StaleEntities {
     private final AssentJta jta;
-    private final StepTransactions transactions;
     private final StoredRows rows = new StoredRows();
 
     private record Written(Set<Object> entities) {
     }
 
-    private StaleEntities(AssentJta jta, StepTransactions transactions) {
+    private StaleEntities(AssentJta jta) {
         this.jta = jta;
-        this.transactions = transactions;
     }
 
-    static void install(StepRunner runner, ListableBeanFactory beans) {
-        StaleEntities check = new StaleEntities(runner.jta, runner.transactions);
+    static void install(AssentJta jta, ListableBeanFactory beans) {
+        StaleEntities check = new StaleEntities(jta);
         for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
             StoredRows.findListeners(factory).ifPresent(events -> {
                 events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> {
@@ -74,9 +71,9 @@ final class StaleEntities {
         StepEntities.Returned own = event.getOldState() == null ? null : StepEntities.Returned.find(jta);
         for (StepEntities.Returned each = own; each != null; each = each.callers()) {
             for (StepEntities.Value value : each.findValues(event.getEntity().getClass(), event.getId())) {
-                if (each == own && StoredRows.isChanged(event, value.field().getName())) {
+                if (each == own && StoredRows.isChanged(event, value.field.getName())) {
                     value.copyFrom(event.getEntity());
-                } else if (StoredRows.isChanged(event, value.field().getName())) {
+                } else if (StoredRows.isChanged(event, value.field.getName())) {
                     own.copies().add(() -> value.copyFrom(event.getEntity()));
                 }
             }
@@ -90,10 +87,10 @@ final class StaleEntities {
         }
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = StoredRows.findSession(event);
-        if (jta.isLocal() && session.getPersistenceContext().getEntry(event.getEntity()).getLockMode() == LockMode.WRITE) {
+        if (jta.isLocal && session.getPersistenceContext().getEntry(event.getEntity()).getLockMode() == LockMode.WRITE) {
             return; // the transaction wrote it before its first step
         }
-        if (transactions.hasCalledStep() || StepEntities.CALLER_SESSIONS.contains(session)) {
+        if (jta.activeTransaction().hasCalledStep || StepEntities.CALLER_SESSIONS.contains(session)) {
             String field = rows.findOverwrittenField(event, session, false);
             if (field != null) {
                 throw new AssentException("CONFLICT", "the field " + field + " of a " + persister.getEntityName()

@@ -7,16 +7,8 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
 /** Runs the confirms and compensations. The caller has verified that the request is the cluster's. */
-final class StepCallbacks {
+record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
     private static final int STALE_ATTEMPTS = 3;
-
-    private final StepRunner runner;
-    private final StepPostProcessor steps;
-
-    StepCallbacks(StepRunner runner, StepPostProcessor steps) {
-        this.runner = runner;
-        this.steps = steps;
-    }
 
     /** Returns the guard's verdict. After an exception the call is to be repeated. */
     Guard.Verdict run(String name, Call call, JsonNode body) throws Throwable {
@@ -33,8 +25,8 @@ final class StepCallbacks {
         Runnable resetLocale = CallerLocale.restore(payload);
         try (StepObserver.Run run =
                 runner.observer.openCallback(step.method, step.dataSource, call, payload, body.path("result"), runner.json)) {
-            runner.settings().restoreContexts(name, payload);
-            StepScope.Database database = runner.scope.prepareDatabase(step);
+            runner.settings.restoreContexts(name, payload);
+            StepScope.Database database = runner.scope.prepareDatabase(step, false);
             String resource = database.resource();
             if (payload.has("database") && !payload.path("database").asText().equals(resource)) {
                 throw new IllegalStateException("the step " + name + " ran at " + payload.path("database").asText() + ", but its "
@@ -45,14 +37,14 @@ final class StepCallbacks {
                 try {
                     return runGuarded(step, call, payload, body.path("result"), database, overwrites, run);
                 } catch (RuntimeException e) {
-                    if (!overwrites.isStale() || attempt == STALE_ATTEMPTS) {
+                    if (!overwrites.isStale || attempt == STALE_ATTEMPTS) {
                         throw e;
                     }
                 }
             }
         } finally {
             resetLocale.run();
-            runner.settings().clearContexts();
+            runner.settings.clearContexts();
         }
     }
 
@@ -62,7 +54,7 @@ final class StepCallbacks {
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
                 : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
-        return runner.scope.runCallback(step, isolation, () -> {
+        return (Guard.Verdict) runner.scope.run(step, null, isolation, true, () -> {
             Guard.Verdict verdict = runner.scope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
             boolean lacksRow = verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY;

@@ -42,7 +42,7 @@ final class StepFilter implements Filter, Ordered {
     StepFilter(StepRunner runner, StepCallbacks callbacks) {
         this.runner = runner;
         this.callbacks = callbacks;
-        this.publicPath = URI.create(runner.settings().url()).getRawPath() + StepRunner.PATH;
+        this.publicPath = URI.create(runner.settings.url).getRawPath() + StepRunner.PATH;
     }
 
     /** Before the filter that joins requests, and before Spring Security. */

@@ -144,7 +144,7 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         started = true;
         verify(steps.values());
         if (!steps.isEmpty() && BootClasses.HAS_HIBERNATE) {
-            StaleEntities.install(runner.obtain(), beans);
+            StaleEntities.install(runner.obtain().jta, beans);
         }
         annotated.clear();
     }

@@ -4,6 +4,7 @@ import static org.springframework.transaction.TransactionDefinition.ISOLATION_DE
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.internal.Synchronizations;
 import assent.jta.AssentJta;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.engine.StepTransactions;
@@ -22,8 +23,6 @@ import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.UnexpectedRollbackException;
-import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
@@ -40,7 +39,7 @@ final class StepRunner implements SmartInitializingSingleton {
     final CallerRows callerRows;
     final StepJson json;
     final StepObserver observer;
-    private final StepSettings settings;
+    final StepSettings settings;
 
     /** Rolls the local transaction back, although the method has returned. */
     private static final class ErrorResult extends RuntimeException {
@@ -59,25 +58,21 @@ final class StepRunner implements SmartInitializingSingleton {
         this.transactions = new StepTransactions(jta, settings.keys());
         this.observer = settings.findObserver();
         this.callerRows = new CallerRows(this);
-        this.scope = new StepScope(jta, transactions, jta.isLocal() ? null : settings.findManager(),
-                jta.isLocal() ? new LocalTransactions(jta, settings.beans(), callerRows) : null);
+        this.scope = new StepScope(jta, transactions, jta.isLocal ? null : settings.findManager(),
+                jta.isLocal ? new LocalTransactions(jta, settings.beans, callerRows) : null);
         this.json = new StepJson(settings.listModules(), observer);
-        transactions.setCallerCheck(PlainCalls::explain);
-    }
-
-    StepSettings settings() {
-        return settings;
+        jta.callerCheck = PlainCalls::explain;
     }
 
     /** The manager of a test's transactions. */
     PlatformTransactionManager findManager() {
-        return jta.isLocal() ? settings.beans().getBean(PlatformTransactionManager.class) : settings.findManager();
+        return jta.isLocal ? settings.beans.getBean(PlatformTransactionManager.class) : settings.findManager();
     }
 
     /** On MariaDB and MySQL, a caller cannot use a table that is newer than its snapshot. */
     @Override
     public void afterSingletonsInstantiated() {
-        if (jta.isLocal()) {
+        if (jta.isLocal) {
             Assert.state(settings.findDefect() == null, () -> "assent.jta=false: " + settings.findDefect());
             try {
                 scope.prepareSource(settings.findSource(""), false);
@@ -92,8 +87,8 @@ final class StepRunner implements SmartInitializingSingleton {
         if (step.dataSource == null) {
             step.method.require(settings.findDefect() == null, settings.findDefect());
             json.checkTypes(step.method);
-            step.dataSource = settings.findDataSource(step.method, jta.isLocal());
-            transactions.noteStep();
+            step.dataSource = settings.findDataSource(step.method, jta.isLocal);
+            jta.hasSteps = true;
         }
     }
 
@@ -113,10 +108,10 @@ final class StepRunner implements SmartInitializingSingleton {
             describeCall(step, attempt, payload);
             String registered = step.mayBeRouted() ? null : register(method, attempt, payload);
             Object result;
-            try (StepObserver.Run run = observer.openStep(method, step.dataSource, attempt.branch())) {
+            try (StepObserver.Run run = observer.openStep(method, step.dataSource, attempt.branch)) {
                 result = runRegistered(step, call, attempt, payload, registered, run);
                 if (BootClasses.HAS_JPA) {
-                    StepEntities.watchResult(method.name, result, settings.beans(), jta);
+                    StepEntities.watchResult(method.name, result, settings.beans, jta);
                 }
                 run.noteCommit(result);
             }
@@ -144,17 +139,17 @@ final class StepRunner implements SmartInitializingSingleton {
             String owner = registered != null ? registered
                     : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
             transactions.enter(attempt); // now with its owner
-            if (scope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
+            if (scope.enterGuard(step, owner, attempt.branch, "try") != Guard.Verdict.RUN) {
                 throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                         + owner + " has been rolled back", null);
             }
             run.begin(owner, call.getArguments(), false);
-            Object value = runMethod(method, attempt.branch(), call);
+            Object value = runMethod(method, attempt.branch, call);
             if (!jta.getRollbackOnly()) {
                 json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
                 run.end(value);
                 if (storesResult(method)) {
-                    runAfterListeners(() -> {
+                    Synchronizations.runBeforeCommit(readOnly -> { // its listeners may change the result
                         Map<String, String> records = run.listRecords();
                         if (method.keepsResult() || !records.isEmpty()) {
                             attempt.keepResult(json.encodeResult(method, value, records));
@@ -181,16 +176,6 @@ final class StepRunner implements SmartInitializingSingleton {
         return isOwn ? ": " + error.getMessage() : " with " + error.getClass().getSimpleName();
     }
 
-    /** Those of the phase {@code BEFORE_COMMIT} are part of the step, and may change its result. */
-    private static void runAfterListeners(Runnable work) {
-        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-            @Override
-            public void beforeCommit(boolean readOnly) {
-                work.run();
-            }
-        });
-    }
-
     /** The interceptor next to the method. */
     Object observeMethod(MethodInvocation call) throws Throwable {
         return ((ProxyMethodInvocation) call).getUserAttribute(EXECUTION) instanceof Execution execution ? execution.invoke(call)
@@ -199,7 +184,7 @@ final class StepRunner implements SmartInitializingSingleton {
 
     /** The result throws if the work since this call has changed an entity among the arguments in vain. */
     Runnable watchEntities(StepMethod method, Object[] arguments) {
-        return BootClasses.HAS_JPA ? StepEntities.watchChanges(method.name, arguments, settings.beans()) : () -> { };
+        return BootClasses.HAS_JPA ? StepEntities.watchChanges(method.name, arguments, settings.beans) : () -> { };
     }
 
     /** Within a callback, or within another step without a transaction, it is part of that one's work. */
@@ -250,7 +235,7 @@ final class StepRunner implements SmartInitializingSingleton {
         payload.put("confirms", method.confirm != null);
         settings.storeContexts(payload);
         CallerLocale.store(payload);
-        StepScope.Database database = scope.prepareDatabase(step);
+        StepScope.Database database = scope.prepareDatabase(step, false);
         if (step.mayBeRouted()) {
             payload.put("database", database.resource()); // a router must choose it again for the callbacks
         }
@@ -262,7 +247,7 @@ final class StepRunner implements SmartInitializingSingleton {
 
     /** Returns the xid of the outermost transaction. */
     private String register(StepMethod method, StepTransactions.Attempt attempt, ObjectNode payload) {
-        String url = settings.url() + PATH + method.name;
+        String url = settings.url + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(
                 Map.of("cancelUrl", url, "payload", payload, "keepResult", storesResult(method)));
         if (method.confirm != null) {

@@ -3,9 +3,11 @@ package assent.spring.steps;
 import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Queries;
 import assent.client.internal.WaitingMessages;
 import assent.jta.AssentJta;
 import assent.jta.internal.engine.StepTransactions;
+import assent.jta.internal.sql.ServerWrites;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.Mappers;
 import assent.spring.internal.jpa.EntityManagers;
@@ -14,10 +16,7 @@ import io.agroal.api.AgroalDataSource;
 import jakarta.transaction.Transaction;
 import java.security.SecureRandom;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -60,11 +59,6 @@ final class StepScope {
         }
     }
 
-    @FunctionalInterface
-    interface Work<T> {
-        T run() throws Throwable;
-    }
-
     StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager jtaManager, LocalTransactions local) {
         this.jta = jta;
         this.transactions = transactions;
@@ -73,11 +67,7 @@ final class StepScope {
     }
 
     /** Returns the database to which the step's data source now leads, and creates the guard's table there. */
-    Database prepareDatabase(BoundStep step) {
-        return prepareDatabase(step, false);
-    }
-
-    private Database prepareDatabase(BoundStep step, boolean lacksTable) {
+    Database prepareDatabase(BoundStep step, boolean lacksTable) {
         try {
             if (local != null) {
                 return prepareSource(step.dataSource, lacksTable || step.mayBeRouted());
@@ -108,7 +98,7 @@ final class StepScope {
     }
 
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
-    <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Work<T> work)
+    Object runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, ServerWrites.Execution work)
             throws Throwable {
         try {
             return run(step, attempt, isolation, false, work);
@@ -118,11 +108,8 @@ final class StepScope {
         }
     }
 
-    <T> T runCallback(BoundStep step, int isolation, Work<T> work) throws Throwable {
-        return run(step, null, isolation, true, work);
-    }
-
-    private <T> T run(BoundStep step, StepTransactions.Attempt attempt, int isolation, boolean isCallback, Work<T> work)
+    /** One attempt of {@link #runStep}, or of a callback. */
+    Object run(BoundStep step, StepTransactions.Attempt attempt, int isolation, boolean isCallback, ServerWrites.Execution work)
             throws Throwable {
         PlatformTransactionManager manager = local == null ? jtaManager : local.findManager(step.dataSource);
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
@@ -141,7 +128,7 @@ final class StepScope {
             TransactionStatus status = isCallback ? PlainCalls.skip(() -> manager.getTransaction(definition))
                     : manager.getTransaction(definition);
             List<Runnable> copies = new ArrayList<>();
-            T result;
+            Object result;
             try {
                 if (local != null) {
                     local.beginStep();
@@ -186,7 +173,7 @@ final class StepScope {
 
     /** The name of a step's branch is random, so its guard row needs no scope. */
     Call describeCall(String xid, String branch, String op) {
-        return Call.of(Map.of("Assent-Namespace", jta.client().namespace(), "Assent-Xid", xid, "Assent-Branch", branch,
+        return Call.of(Map.of("Assent-Namespace", jta.client.namespace(), "Assent-Xid", xid, "Assent-Branch", branch,
                 "Assent-Op", op)::get);
     }
 
@@ -223,14 +210,7 @@ final class StepScope {
             String sql = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")
                     ? "select (pg_identify_object('pg_class'::regclass, cast(cast(? as text) as regclass), 0)).schema"
                     : "select database(), ?, (select 1 from assent_branch where 1 = 0)";
-            return OwnSql.GUARD.run(() -> {
-                try (PreparedStatement statement = connection.prepareStatement(sql)) {
-                    statement.setString(1, "assent_branch");
-                    statement.execute();
-                    statement.getResultSet().next();
-                    return statement.getResultSet().getString(1);
-                }
-            });
+            return OwnSql.GUARD.run(() -> Queries.findRow(connection, sql, "assent_branch")).get(0);
         } catch (SQLException e) {
             throw isMissingTable(e) ? new MissingTable(e) : translate(e);
         } finally {
@@ -274,20 +254,18 @@ final class StepScope {
 
     /** docs/reference/steps.md specifies the row. */
     static String findOrCreateIdentity(Connection connection) throws SQLException {
-        try (Statement statement = connection.createStatement()) {
-            for (int attempt = 0;; attempt++) {
-                ResultSet row = statement.executeQuery(
-                        "select token from assent_branch where xid = 'assent-steps' and branch = 'database'");
-                if (row.next()) {
-                    return row.getString(1);
-                }
-                try {
-                    statement.execute("insert into assent_branch (xid, branch, state, token) values ('assent-steps', "
-                            + "'database', 0, " + (new SecureRandom().nextLong() >>> 1) + ")");
-                } catch (SQLException e) {
-                    if (attempt > 0 || !String.valueOf(e.getSQLState()).startsWith("23")) { // or another instance was faster
-                        throw e;
-                    }
+        for (int attempt = 0;; attempt++) {
+            List<String> row = Queries.findRow(connection,
+                    "select token from assent_branch where xid = 'assent-steps' and branch = 'database'");
+            if (row != null) {
+                return row.get(0);
+            }
+            try {
+                Queries.change(connection, "insert into assent_branch (xid, branch, state, token) values ('assent-steps', "
+                        + "'database', 0, ?)", new SecureRandom().nextLong() >>> 1);
+            } catch (SQLException e) {
+                if (attempt > 0 || !String.valueOf(e.getSQLState()).startsWith("23")) { // or another instance was faster
+                    throw e;
                 }
             }
         }
@@ -307,8 +285,8 @@ final class StepScope {
     }
 
     private static boolean hasTable(DataSource source) throws SQLException {
-        try (Connection connection = source.getConnection(); Statement statement = connection.createStatement()) {
-            return statement.execute("select 1 from assent_branch where 1 = 0");
+        try (Connection connection = source.getConnection()) {
+            return Queries.listRows(connection, "select 1 from assent_branch where 1 = 0").isEmpty();
         } catch (SQLException e) {
             if (!isMissingTable(e)) {
                 throw e;

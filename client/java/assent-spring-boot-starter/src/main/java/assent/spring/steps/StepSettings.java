@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
 import assent.jta.OpenManagers;
+import assent.spring.internal.BootClasses;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.Module;
@@ -24,9 +25,10 @@ import org.springframework.util.function.SingletonSupplier;
 final class StepSettings {
     private static final String TENANT_RESOLVER = "org.hibernate.context.spi.CurrentTenantIdentifierResolver";
 
-    private final ListableBeanFactory beans;
+    final ListableBeanFactory beans;
+    /** Without a final slash. */
+    final String url;
     private final Environment environment;
-    private final String url;
     private final SingletonSupplier<Map<String, StepContext>> contexts;
 
     StepSettings(ListableBeanFactory beans, Environment environment) {
@@ -38,15 +40,6 @@ final class StepSettings {
             throw new IllegalArgumentException("assent.steps.url: '" + url + "' is not a URL at which the cluster can reach this "
                     + "service, such as https://stock:8443");
         }
-    }
-
-    ListableBeanFactory beans() {
-        return beans;
-    }
-
-    /** Without a final slash. */
-    String url() {
-        return url;
     }
 
     List<String> keys() {
@@ -93,13 +86,13 @@ final class StepSettings {
 
     /** Why the application can serve no callback or query, or null. */
     String findDefect() {
-        if (!beans.containsBean(StepConfiguration.FILTER) && !hasBean(StepTester.class)
+        if (!beans.containsBean(StepConfiguration.FILTER) && !BootClasses.hasBean(beans, StepTester.class)
                 && !StepConfiguration.bind(environment).servedElsewhere()) {
             return "this is no servlet application, so it cannot serve the callbacks. Add spring-boot-starter-web, or set "
                     + "assent.steps.served-elsewhere=true if other instances do";
         }
         return contexts().isEmpty() && ClassUtils.isPresent(TENANT_RESOLVER, null)
-                && hasBean(ClassUtils.resolveClassName(TENANT_RESOLVER, null))
+                && BootClasses.hasBean(beans, ClassUtils.resolveClassName(TENANT_RESOLVER, null))
                 ? "Hibernate has tenants, but the callbacks would run without one. Declare the tenant as a StepContext bean"
                 : null;
     }
@@ -132,10 +125,6 @@ final class StepSettings {
     /** As Spring's transaction managers do. */
     private static DataSource unwrap(DataSource source) {
         return source instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : source;
-    }
-
-    private boolean hasBean(Class<?> type) {
-        return beans.getBeanNamesForType(type, true, false).length > 0;
     }
 
     /** A router without a current target may be unable to say what it wraps. */

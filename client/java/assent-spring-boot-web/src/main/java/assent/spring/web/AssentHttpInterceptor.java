@@ -1,7 +1,9 @@
 package assent.spring.web;
 
+import assent.jta.AssentJta;
 import assent.jta.AssentPropagation;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.engine.Diagnostics;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.URI;
@@ -67,7 +69,8 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** Whether the thread has a transaction of any manager, or may be working for one. */
     boolean mayJoin() {
-        return propagation.checkThread() || propagation.hasTransaction()
+        propagation.manager().checkCaller();
+        return propagation.manager().diagnostics != Diagnostics.NONE || propagation.hasTransaction()
                 || TransactionSynchronizationManager.isActualTransactionActive();
     }
 
@@ -77,9 +80,13 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
                 || services.stream().noneMatch((formatOrigin(uri) + uri.getPath() + "/")::startsWith)) {
             return false;
         }
-        propagation.prepareCall();
+        AssentJta jta = propagation.manager();
+        jta.framework.prepareCall();
         if (!propagation.hasTransaction()) {
-            propagation.checkRequest(method, uri, formatOrigin(uri));
+            jta.diagnostics.checkRequest(AssentPropagation.isSafe(method), uri.getRawAuthority());
+            if (!AssentPropagation.isSafe(method)) {
+                jta.framework.noteOutsideCall(formatOrigin(uri));
+            }
         }
         return propagation.hasTransaction();
     }

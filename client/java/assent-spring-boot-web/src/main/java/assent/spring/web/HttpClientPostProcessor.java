@@ -2,7 +2,7 @@ package assent.spring.web;
 
 import static assent.spring.web.SpringInternals.findClass;
 
-import java.lang.reflect.Proxy;
+import assent.jta.internal.Jdbc;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -10,7 +10,6 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiConsumer;
-import java.util.function.Consumer;
 import java.util.function.Supplier;
 import org.springframework.aop.scope.ScopedProxyFactoryBean;
 import org.springframework.beans.factory.FactoryBean;
@@ -54,7 +53,8 @@ public final class HttpClientPostProcessor implements BeanPostProcessor {
         }
         if (TEMPLATE_BUILDER != null && TEMPLATE_BUILDER.isInstance(bean)) { // an application may replace either list
             return extend(extend(bean, "additionalInterceptors", interceptor.get()), "additionalCustomizers",
-                    createCustomizer("RestTemplateCustomizer", template -> install((RestTemplate) template)));
+                    Jdbc.createCallback(findClass(TEMPLATE_BUILDER.getPackageName() + ".RestTemplateCustomizer"),
+                            template -> install((RestTemplate) template)));
         }
         Object processed = HAS_REST_CLIENT ? RestClients.process(bean, interceptor) : bean;
         return HAS_WEB_CLIENT ? WebClients.process(processed, reactive) : processed;
@@ -69,17 +69,6 @@ public final class HttpClientPostProcessor implements BeanPostProcessor {
     private static Object extend(Object builder, String method, Object element) {
         return ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(TEMPLATE_BUILDER, method, Collection.class), builder,
                 List.of(element));
-    }
-
-    private Object createCustomizer(String name, Consumer<Object> customize) {
-        Class<?> type = findClass(TEMPLATE_BUILDER.getPackageName() + "." + name);
-        return Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, args) -> {
-            if (method.getName().equals("customize")) {
-                customize.accept(args[0]);
-                return null;
-            }
-            return method.getName().equals("equals") ? self == args[0] : method.invoke(this, args);
-        });
     }
 
     /**

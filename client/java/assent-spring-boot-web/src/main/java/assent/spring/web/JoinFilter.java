@@ -34,7 +34,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
         this.propagation = propagation;
-        this.hooks = propagation == null || propagation.isLocal() ? null : SpringInternals.Hooks.resolve();
+        this.hooks = propagation == null || propagation.manager().isLocal ? null : SpringInternals.Hooks.resolve();
         this.required = required;
     }
 

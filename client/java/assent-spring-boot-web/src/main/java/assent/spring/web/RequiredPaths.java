@@ -25,11 +25,8 @@ public final class RequiredPaths {
                         + "or /accounts/*/credit, in which * matches within a segment and ** any number of segments");
             }
         }
-        patterns = listPatterns(entries.stream().filter(entry -> !entry.startsWith(OPTIONAL)));
-    }
-
-    private static List<String> listPatterns(Stream<String> paths) {
-        return paths.flatMap(path -> Stream.of(normalize(path, segment -> segment), normalize(path, RequiredPaths::decode)))
+        patterns = entries.stream().filter(entry -> !entry.startsWith(OPTIONAL))
+                .flatMap(path -> Stream.of(normalize(path, segment -> segment), normalize(path, RequiredPaths::decode)))
                 .distinct().toList();
     }
 

@@ -28,6 +28,10 @@ public final class Children {
     private static final long FIRST_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(5);
     private static final long PAUSE_NS_MAX = TimeUnit.MILLISECONDS.toNanos(500);
 
+    /** Why a rollback may not undo all work, or null. */
+    public volatile String escape;
+    /** Why a write that may be deliberate has been committed outside the transaction, or null. */
+    public volatile String outsideWrite;
     private final AssentClient client;
     private final String xid;
     /** The headers of the requests that have not returned a vote for the commit, and the branches of unfinished steps. */
@@ -44,8 +48,6 @@ public final class Children {
     private volatile boolean isUnderWriteLock;
     /** The leader has committed all descendants. */
     private boolean hasCommitted;
-    private volatile String escape;
-    private volatile String outsideWrite;
 
     /** {@code body} is null if it is unknown. */
     public record Request(String method, URI uri, ByteBuffer body) {
@@ -143,24 +145,6 @@ public final class Children {
         if (!unvoted.isEmpty()) {
             throw new IllegalStateException("a request to another service has not returned a vote, or a step has not ended");
         }
-    }
-
-    /** Why a rollback may not undo all work, or null. */
-    public String escape() {
-        return escape;
-    }
-
-    public void recordEscape(String reason) {
-        escape = reason;
-    }
-
-    /** Why a write that may be deliberate has been committed outside the transaction, or null. */
-    public String outsideWrite() {
-        return outsideWrite;
-    }
-
-    public void recordOutsideWrite(String reason) {
-        outsideWrite = reason;
     }
 
     /**

@@ -20,11 +20,12 @@ public final class Nesting {
 
     public final Invitation invitation;
     public final boolean defers;
+    /** The request has done nothing that its rollback leaves, and its response asks the client to send it again. */
+    public boolean declined;
     private final AssentClient client;
     /** The cluster's response to the begin, or null before it. */
     private JsonNode begun;
     private String xid;
-    private boolean declined;
     private boolean claimed;
     private boolean hasParentSteps;
     private AssentException refusal;
@@ -39,15 +40,6 @@ public final class Nesting {
     /** It is final once the request has a transaction. */
     public String xid() {
         return xid;
-    }
-
-    /** The request has done nothing that its rollback leaves, and its response asks the client to send it again. */
-    public void decline() {
-        declined = true;
-    }
-
-    public boolean isDeclined() {
-        return declined;
     }
 
     public JsonNode begun() {

@@ -21,9 +21,9 @@ public final class Resource {
     private static final long LOOKUP_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(500);
     private static final Set<String> REFUSALS = Set.of("NOT_FOUND", "FORBIDDEN", "UNAUTHENTICATED", "INVALID", "NO_ROUTE");
 
+    public final String name;
+    public final Connector connector;
     private final AssentClient client;
-    private final String name;
-    private final Connector connector;
     private final boolean optional;
     private volatile JsonNode registration;
     /** The moves of the namespace that preceded the registration. */
@@ -53,14 +53,6 @@ public final class Resource {
         this.name = name;
         this.connector = connector;
         this.optional = optional;
-    }
-
-    public String name() {
-        return name;
-    }
-
-    public Connector connector() {
-        return connector;
     }
 
     /** Its {@code kind} and the cluster's {@code tag}; the first call asks the cluster. */

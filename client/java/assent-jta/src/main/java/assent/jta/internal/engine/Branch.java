@@ -17,11 +17,12 @@ public final class Branch {
     public final BranchId id;
     /** Null unless it is a pooled JDBC connection. */
     public final Pool.Lease lease;
+    /** The error of the last {@link #finish}, or null. */
+    Exception error;
     private final XAResource xa;
     private boolean associated;
     private boolean prepared;
     private boolean over;
-    private Exception error;
 
     Branch(Resource resource, boolean application, BranchId id, XAResource xa, Pool.Lease lease) {
         this.resource = resource;
@@ -106,17 +107,17 @@ public final class Branch {
 
     /** Of a writer. A branch at MariaDB or MySQL counts as one even if it has only read. */
     boolean seemsToWrite() {
-        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.hasHiddenWrite();
+        return lease == null || !lease.countsAsWriter() || lease.tables.hasChangedRows() || lease.hasHiddenWrite;
     }
 
     /** Whether the leader could find out how it has ended. */
     boolean hasEvidence() {
-        return !application && !id.isLocal() && lease != null && !lease.ballot().evidence().isEmpty();
+        return !application && !id.isLocal() && lease != null && !lease.ballot.evidence.isEmpty();
     }
 
     /** Locks must outlast the work that they protect, and a broker's messages must not overtake the rows. */
     int rankForCommit() {
-        return lease == null ? Integer.MAX_VALUE : lease.tables().rankLocks();
+        return lease == null ? Integer.MAX_VALUE : lease.tables.rankLocks();
     }
 
     /** Whether a failed commit has left nothing to commit. Drivers use the same errors for a lost connection. */
@@ -132,11 +133,6 @@ public final class Branch {
     /** Whether a commit has found nothing. That usually means that another instance was faster, unless one has failed here. */
     boolean hasFailedForGood(boolean isRepeated) {
         return (isRepeated || errorCode() == XAException.XAER_RMERR) && hasVanished();
-    }
-
-    /** The error of the last {@link #finish}, or null. */
-    Exception error() {
-        return error;
     }
 
     /** Lets the resource discard its record of a heuristic outcome, if {@code cause} reported one. */
@@ -168,6 +164,6 @@ public final class Branch {
 
     @Override
     public String toString() {
-        return "branch " + id + " at " + resource.name();
+        return "branch " + id + " at " + resource.name;
     }
 }

@@ -20,7 +20,7 @@ final class CommitOrder {
             if (next == null) {
                 next = waiting.get(0);
                 diagnostics.report(Diagnostics.Finding.UNSAFE_ORDER, waiting.stream().filter(each -> each.lease != null)
-                        .map(each -> each.resource.name()).sorted().toList().toString());
+                        .map(each -> each.resource.name).sorted().toList().toString());
             }
             waiting.remove(next);
             order.add(next);
@@ -30,6 +30,6 @@ final class CommitOrder {
     }
 
     private static boolean guardsAny(Branch branch, List<Branch> others) {
-        return others.stream().anyMatch(other -> other.lease != null && branch.lease.tables().guards(other.lease.tables()));
+        return others.stream().anyMatch(other -> other.lease != null && branch.lease.tables.guards(other.lease.tables));
     }
 }

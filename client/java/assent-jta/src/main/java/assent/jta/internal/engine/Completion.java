@@ -29,6 +29,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BiFunction;
 import java.util.function.BooleanSupplier;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -54,20 +55,24 @@ public final class Completion {
     private static final Set<String> REFUSALS = Set.of("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT");
     private static final SecureRandom RANDOM = new SecureRandom();
 
+    /** It usually fits a prepared id, so that branches can be named before the cluster knows them. */
+    public final String xid;
+    public final Duration timeout;
+    public final boolean nested;
+    /** Null unless it is nested. */
+    public final Nesting nesting;
+    public final Children children;
+    public final List<Branch> branches = new CopyOnWriteArrayList<>();
+    /** Null unless it is the local transaction of a step. */
+    public volatile LocalStep step;
+    /** Null unless a test stands in for the cluster. */
+    public BiFunction<String, Map<String, Object>, JsonNode> simulation;
     private final TransactionEngine jta;
     private final GlobalTransaction transaction;
     private final AssentClient client;
-    /** It usually fits a prepared id, so that branches can be named before the cluster knows them. */
-    private final String xid;
-    private final boolean nested;
-    /** Null unless it is nested. */
-    private final Nesting nesting;
-    private final Children children;
-    private final Duration timeout;
     private final long deadline;
     /** Null unless it is the transaction of a guard. */
     private final GuardedCall guarded;
-    private final List<Branch> branches = new CopyOnWriteArrayList<>();
     private List<Branch> registered = List.of();
     private String incarnation = "";
     private boolean begun;
@@ -75,15 +80,11 @@ public final class Completion {
     private boolean known;
     /** The cluster's response to the decision, or a missing node. */
     private JsonNode decided = MissingNode.getInstance();
-    /** Null unless it is the local transaction of a step. */
-    private volatile LocalStep step;
-    /** Null unless a test stands in for the cluster. */
-    private StepTransactions.Cluster simulation;
 
     Completion(TransactionEngine jta, GlobalTransaction transaction, Duration timeout, Nesting nesting, GuardedCall guarded) {
         this.jta = jta;
         this.transaction = transaction;
-        this.client = jta.client();
+        this.client = jta.client;
         this.nesting = nesting;
         this.nested = nesting != null;
         this.xid = nested ? nesting.xid() : BranchId.fitXid(client.namespace(), makeXid());
@@ -104,50 +105,14 @@ public final class Completion {
         return "xa-" + HexFormat.of().formatHex(bytes);
     }
 
-    public String xid() {
-        return xid;
-    }
-
-    public Duration timeout() {
-        return timeout;
-    }
-
-    public boolean isNested() {
-        return nested;
-    }
-
-    public Nesting nesting() {
-        return nesting;
-    }
-
     /** Whether it has begun at the cluster. */
-    boolean isKnown() {
+    public boolean isKnown() {
         return known;
     }
 
     /** Whether it is nested, but has not needed a transaction at the cluster. */
     boolean isDeferred() {
         return nested && !known;
-    }
-
-    public LocalStep step() {
-        return step;
-    }
-
-    void setStep(LocalStep mark) {
-        step = mark;
-    }
-
-    public StepTransactions.Cluster simulation() {
-        return simulation;
-    }
-
-    void simulate(StepTransactions.Cluster cluster) {
-        simulation = cluster;
-    }
-
-    public Children children() {
-        return children;
     }
 
     /** Begins the transaction at the cluster, unless that has happened. Returns its incarnation, which may be empty. */
@@ -157,10 +122,6 @@ public final class Completion {
             known = true;
         }
         return incarnation;
-    }
-
-    public List<Branch> branches() {
-        return branches;
     }
 
     /** Null unless it has a connection to this resource. */
@@ -210,7 +171,7 @@ public final class Completion {
             children.requireVotes();
             vote(writers, readers, late);
             if (needsTwoPhases(writers) && !isDeferred()) {
-                order = nested ? writers : CommitOrder.arrange(writers, jta.diagnostics());
+                order = nested ? writers : CommitOrder.arrange(writers, jta.diagnostics);
                 register(writers);
                 for (Branch branch : writers) {
                     branch.prepare();
@@ -287,7 +248,7 @@ public final class Completion {
      */
     private boolean needsTwoPhases(List<Branch> writers) {
         return isDistributed(writers) || known && writers.stream().anyMatch(branch -> !branch.id.isLocal()
-                && (branch.lease == null || !branch.lease.isPostgresql()) && branch.seemsToWrite());
+                && (branch.lease == null || !branch.lease.session.isPostgresql()) && branch.seemsToWrite());
     }
 
     /**
@@ -319,17 +280,17 @@ public final class Completion {
                 escaped = branch.lease.wasEndedByApplication() ? branch : escaped;
             }
             endings.put(branch, branch.finish(false));
-            if (branch.error() == null && branch.lease != null && branch.lease.hasKeptChanges()) {
-                children.recordOutsideWrite(branch.resource.name() + " has kept changes to a table whose engine, such as MyISAM, "
-                        + "has no transactions");
+            if (branch.error == null && branch.lease != null && branch.lease.hasKeptChanges()) {
+                children.outsideWrite = branch.resource.name + " has kept changes to a table whose engine, such as MyISAM, "
+                        + "has no transactions";
             }
         }
         Set<Ending> found = EnumSet.noneOf(Ending.class);
         found.addAll(endings.values());
         found.removeAll(Set.of(Ending.AS_DECIDED, Ending.PENDING));
-        String escape = escaped != null ? "the application had ended the local transaction at " + escaped.resource.name()
+        String escape = escaped != null ? "the application had ended the local transaction at " + escaped.resource.name
                 + " by itself, and may have committed part of the work"
-                : children.escape() != null ? "work outside it may have been committed: " + children.escape() : null;
+                : children.escape != null ? "work outside it may have been committed: " + children.escape : null;
         String flag = escape != null ? escape : flagOutsideWrite();
         Runnable tell = () -> {
             decided = postRollback(flag);
@@ -342,8 +303,8 @@ public final class Completion {
         }
         boolean recorded = !begun || !urgent || attempt(tell) || found.isEmpty();
         endings.forEach((branch, ending) -> {
-            branch.forgetAfter(recorded ? branch.error() : null);
-            branch.release(branch.error() == null);
+            branch.forgetAfter(recorded ? branch.error : null);
+            branch.release(branch.error == null);
         });
         if (nested && nesting.hasParentSteps()) {
             attempt(() -> client.post("/transaction/rollback", Map.of("xid", nesting.invitation.parent(),
@@ -373,20 +334,16 @@ public final class Completion {
     private JsonNode postRollback(String escape) {
         return escape != null ? EscapeLog.postHeuristicRollback(client, xid, escape)
                 : client.post("/transaction/rollback", Map.of("xid", xid,
-                        "reason", isDeclined() ? Nesting.DECLINED : "the application rolled back"), null);
-    }
-
-    private boolean isDeclined() {
-        return nested && nesting.isDeclined();
+                        "reason", nested && nesting.declined ? Nesting.DECLINED : "the application rolled back"), null);
     }
 
     /** Returns the reason that the rollback is to report, or null. */
     private String flagOutsideWrite() {
-        String reason = children.outsideWrite();
+        String reason = children.outsideWrite;
         if (reason != null && !begun) {
             EscapeLog.logLocally(xid, reason);
         }
-        return reason != null && begun && jta.escapeLog().log(xid, reason) ? reason : null;
+        return reason != null && begun && jta.escapeLog.log(xid, reason) ? reason : null;
     }
 
     private void vote(List<Branch> writers, List<Branch> readers, Deque<Branch> late) throws XAException, SQLException {
@@ -402,7 +359,7 @@ public final class Completion {
                     branch.id.bqual());
             (vote == VoteQueries.Vote.WROTE ? writers : vote == VoteQueries.Vote.READ ? readers : serializable).add(branch);
         }
-        jta.diagnostics().checkVotes(transaction, writers);
+        jta.diagnostics.checkVotes(transaction, writers);
         if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
         }
@@ -416,8 +373,8 @@ public final class Completion {
                 throw nested ? new AssentException("UNSUPPORTED", reason, null) : new IllegalStateException(reason);
             }
             if (branch.lease != null && !branch.application) {
-                branch.lease.ballot().verifyDatabase();
-                branch.lease.ballot().writeGuardRow(xid, branch.id.bqual());
+                branch.lease.ballot.verifyDatabase();
+                branch.lease.ballot.writeGuardRow(xid, branch.id.bqual());
             }
         }
         for (Branch branch : branches) {
@@ -432,10 +389,10 @@ public final class Completion {
     private String explainLocalWriter(Branch branch, List<Branch> writers) {
         if (step != null) {
             return "a step and its callbacks write only to the database of their guard rows, but this one has written to "
-                    + writers.stream().map(writer -> writer.resource.name()).toList() + ". Give each database its own step, and "
+                    + writers.stream().map(writer -> writer.resource.name).toList() + ". Give each database its own step, and "
                     + "name its bean in the annotation's dataSource";
         }
-        return branch.resource.name() + " cannot commit together with another resource, because "
+        return branch.resource.name + " cannot commit together with another resource, because "
                 + branch.resource.explainMissingRegistration() + (!spansServices() ? ""
                 : " Alternatively, move the write into a step, or give it Propagation.REQUIRES_NEW if it is to commit by itself");
     }
@@ -449,7 +406,7 @@ public final class Completion {
         }
         begun = true;
         return client.post("/transaction/begin",
-                Map.of("xid", xid, "mode", jta.isLocal() ? "TCC" : "XA", "timeoutMs", timeoutMs, "branches", plans), null);
+                Map.of("xid", xid, "mode", jta.isLocal ? "TCC" : "XA", "timeoutMs", timeoutMs, "branches", plans), null);
     }
 
     /** The cluster must know the branches before any is prepared. */
@@ -458,11 +415,11 @@ public final class Completion {
         for (Branch branch : writers) {
             Map<String, Object> plan = new HashMap<>();
             plan.put("branch", branch.id.bqual());
-            plan.put("resource", branch.resource.name());
+            plan.put("resource", branch.resource.name);
             if (branch.application) {
                 plan.put("retryBaseMs", APPLICATION_RETRY_MS);
             } else if (branch.lease != null) {
-                plan.put("payload", branch.lease.ballot().evidence());
+                plan.put("payload", branch.lease.ballot.evidence);
             }
             plans.add(plan);
         }
@@ -521,11 +478,11 @@ public final class Completion {
             Ending ending = branch.finish(true);
             if (branch.application && ending == Ending.PENDING && branch.hasVanished()) {
                 ending = Ending.UNVERIFIED;
-            } else if (!branch.application && branch.error() != null) {
+            } else if (!branch.application && branch.error != null) {
                 ending = Ending.PENDING; // the leader may have been faster, and finds out
             }
             endings.put(branch, ending);
-            cause = branch.error() != null ? branch.error() : cause;
+            cause = branch.error != null ? branch.error : cause;
         }
         if (cause == null) {
             registered.forEach(branch -> branch.release(true));
@@ -540,12 +497,12 @@ public final class Completion {
         boolean waitForLeader = false;
         for (Branch branch : registered) {
             if (endings.get(branch) == Ending.PENDING) {
-                JtaSupport.LOG.log(Level.INFO, "Recovery will commit {0}: {1}", branch, branch.error());
+                JtaSupport.LOG.log(Level.INFO, "Recovery will commit {0}: {1}", branch, branch.error);
                 handOver(branch);
                 waitForLeader |= !branch.application;
             } else {
-                branch.forgetAfter(recorded ? branch.error() : null);
-                branch.release(branch.error() == null);
+                branch.forgetAfter(recorded ? branch.error : null);
+                branch.release(branch.error == null);
             }
         }
         Set<Ending> found = EnumSet.copyOf(endings.values());
@@ -572,7 +529,7 @@ public final class Completion {
     /** Leaves a prepared branch to recovery. MariaDB lets the leader finish it only after its session ends. */
     private void handOver(Branch branch) {
         if (branch.application && branch.lease != null) {
-            jta.recovery().adopt(branch);
+            jta.recovery.adopt(branch);
         } else {
             branch.release(false);
         }
@@ -580,13 +537,13 @@ public final class Completion {
 
     /** After the vote of a nested transaction. A PostgreSQL session is free as soon as its branch is prepared. */
     private void leaveToLeader(Branch branch) {
-        if (!branch.application && branch.lease != null && branch.lease.isPostgresql()) {
+        if (!branch.application && branch.lease != null && branch.lease.session.isPostgresql()) {
             branch.release(true);
         } else {
             handOver(branch);
         }
         if (branch.application) {
-            jta.recovery().follow(xid, branch);
+            jta.recovery.follow(xid, branch);
         }
     }
 
@@ -600,8 +557,8 @@ public final class Completion {
                 jta.sendLater(tell);
             }
         }
-        if (failure != null && failure.errorCode == XAException.XA_RBROLLBACK && children.outsideWrite() != null) {
-            EscapeLog.logLocally(xid, children.outsideWrite());
+        if (failure != null && failure.errorCode == XAException.XA_RBROLLBACK && children.outsideWrite != null) {
+            EscapeLog.logLocally(xid, children.outsideWrite);
         }
         if (failure != null) {
             throw failure;
@@ -649,8 +606,8 @@ public final class Completion {
 
     private void report(Map<Branch, Ending> endings) {
         List<Branch> ended = registered.stream().filter(each -> each.application && endings.get(each) != Ending.PENDING).toList();
-        ended.forEach(branch -> jta.recovery().noteEnding(xid, branch.id.bqual(), branch, endings.get(branch)));
-        ended.forEach(branch -> jta.recovery().report(xid, branch.id.bqual()));
+        ended.forEach(branch -> jta.recovery.noteEnding(xid, branch.id.bqual(), branch, endings.get(branch)));
+        ended.forEach(branch -> jta.recovery.report(xid, branch.id.bqual()));
     }
 
     private boolean attempt(Runnable request) {

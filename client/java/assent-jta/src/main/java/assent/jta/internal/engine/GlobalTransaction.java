@@ -2,6 +2,7 @@ package assent.jta.internal.engine;
 
 import assent.client.AssentException;
 import assent.client.internal.GuardBegin;
+import assent.jta.internal.Jdbc;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Nesting;
 import assent.jta.internal.cluster.Resource;
@@ -28,7 +29,6 @@ import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
-import javax.transaction.xa.Xid;
 import org.apache.geronimo.transaction.manager.NamedXAResource;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 import org.apache.geronimo.transaction.manager.TransactionImpl;
@@ -63,6 +63,10 @@ public final class GlobalTransaction implements Transaction {
     public boolean isCompleting;
     /** Why it was first marked for rollback, or null if no reason was given. */
     public volatile Throwable firstFailure;
+    /** Set if a statement has waited for an earlier request of the same transaction. */
+    public volatile AssentException deadlock;
+    volatile boolean expired;
+    volatile boolean rolledBack;
     private final TransactionEngine jta;
     private final long beginTime = System.nanoTime();
     private Future<?> timer;
@@ -72,12 +76,9 @@ public final class GlobalTransaction implements Transaction {
     private RuntimeException failedFlush;
     /** Set if a rollback has not undone everything. */
     private volatile XAException incompleteRollback;
-    private volatile AssentException deadlock;
-    private volatile boolean expired;
     private volatile boolean uncertain;
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
-    private volatile boolean rolledBack;
     private volatile Thread rollbackThread;
 
     public GlobalTransaction(TransactionEngine jta, TransactionImpl delegate, Duration timeout, Nesting nesting,
@@ -88,12 +89,12 @@ public final class GlobalTransaction implements Transaction {
         this.guarded = guarded;
         this.completion = new Completion(jta, this, timeout, nesting, guarded);
         try {
-            delegate.enlistResource(new OnlyResource());
+            delegate.enlistResource(Jdbc.createProxy(XAResource.class, (self, method, args) -> serveResource(method.getName())));
         } catch (RollbackException e) {
             throw TransactionEngine.systemError("cannot begin a transaction", e);
         }
         this.timer = guarded != null ? CompletableFuture.completedFuture(null) : jta.schedule(() -> expire(timeout), timeout);
-        jta.statistics().active.increment();
+        jta.statistics.active.increment();
     }
 
     /** In the transaction of a guard, only a transactional method has a timeout. */
@@ -106,10 +107,6 @@ public final class GlobalTransaction implements Transaction {
                 }
             }, timeout);
         }
-    }
-
-    boolean hasExpired() {
-        return expired;
     }
 
     /** A timeout cancels the statements before it marks the transaction. */
@@ -132,7 +129,7 @@ public final class GlobalTransaction implements Transaction {
     }
 
     public void setIsolation(int level) {
-        if (!completion.branches().isEmpty()) {
+        if (!completion.branches.isEmpty()) {
             throw new IllegalStateException("the isolation level must be set before the first resource joins " + this
                     + ". In a joined request, the first @Transactional method that uses a database sets it for all");
         }
@@ -161,7 +158,7 @@ public final class GlobalTransaction implements Transaction {
         hasCalledOthers = true;
         callCount++;
         hasCalledStep |= kind == Savepoints.Crossing.STEP;
-        for (Branch branch : completion.branches()) {
+        for (Branch branch : completion.branches) {
             if (branch.lease != null) {
                 branch.lease.markCall(kind);
             }
@@ -170,17 +167,17 @@ public final class GlobalTransaction implements Transaction {
 
     /** Call it before a step or a request, whose statements may wait for the locks of its sessions. */
     public void prepareCall() {
-        completion.branches().stream().filter(branch -> branch.lease != null).forEach(branch -> branch.lease.identifySession());
+        completion.branches.stream().filter(branch -> branch.lease != null).forEach(branch -> branch.lease.identifySession());
     }
 
     /** The transaction to which the work of this one belongs: itself, or the caller of its step, which may be null. */
     public GlobalTransaction findOwner() {
-        return completion.step() == null ? this : completion.step().caller();
+        return completion.step == null ? this : completion.step.caller();
     }
 
     /** Whether it may have written, or has run a step or called a service. */
     public boolean hasWork() {
-        return !completion.children().isEmpty() || completion.branches().stream().anyMatch(branch -> branch.lease == null)
+        return !completion.children.isEmpty() || completion.branches.stream().anyMatch(branch -> branch.lease == null)
                 || !listOwnWrites().isEmpty();
     }
 
@@ -196,18 +193,13 @@ public final class GlobalTransaction implements Transaction {
     }
 
     public List<TableWatch> listTableWatches() {
-        return completion.branches().stream().filter(branch -> branch.lease != null && !branch.lease.isReleased())
-                .map(branch -> branch.lease.tables()).toList();
+        return completion.branches.stream().filter(branch -> branch.lease != null && !branch.lease.isReleased())
+                .map(branch -> branch.lease.tables).toList();
     }
 
     void recordDeadlock(AssentException cause) {
         deadlock = cause;
         markForRollback(cause);
-    }
-
-    /** Set if a statement has waited for an earlier request of the same transaction. */
-    public AssentException deadlock() {
-        return deadlock;
     }
 
     /** A failure leaves the transaction rollback-only, because the work at this resource will be missing. */
@@ -219,7 +211,7 @@ public final class GlobalTransaction implements Transaction {
             return branch;
         } catch (XAException | RuntimeException e) {
             markForRollback(e);
-            throw TransactionEngine.systemError("cannot enlist " + resource.name() + " in " + this + ": " + e, e);
+            throw TransactionEngine.systemError("cannot enlist " + resource.name + " in " + this + ": " + e, e);
         }
     }
 
@@ -271,8 +263,8 @@ public final class GlobalTransaction implements Transaction {
     public void commit()
             throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
         boolean interrupted = Thread.interrupted();
-        TransactionEngine.Association association = jta.associate(this);
-        try (association) {
+        Runnable restoreThread = jta.associate(this);
+        try {
             delegate.commit();
         } catch (RollbackException e) {
             // Hibernate marks the transaction before it throws, which hides the cause.
@@ -283,6 +275,7 @@ public final class GlobalTransaction implements Transaction {
             }
             throw (HeuristicMixedException) new HeuristicMixedException(incompleteRollback.getMessage()).initCause(rollback);
         } finally {
+            restoreThread.run();
             restoreInterrupt(interrupted);
         }
     }
@@ -339,7 +332,7 @@ public final class GlobalTransaction implements Transaction {
 
     @Override
     public String toString() {
-        return completion.xid();
+        return completion.xid;
     }
 
     /** Cancelling the statements and closing the connections releases their locks, and ends a deadlock that spans databases. */
@@ -348,12 +341,12 @@ public final class GlobalTransaction implements Transaction {
             return;
         }
         expired = true;
-        jta.statistics().timeouts.increment();
+        jta.statistics.timeouts.increment();
         JtaSupport.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}. It may have waited for a lock, as in a "
                 + "deadlock across databases or services. {2}", this, timeout, LEAK);
-        for (Branch branch : completion.branches()) {
+        for (Branch branch : completion.branches) {
             if (branch.lease != null) {
-                JtaSupport.daemons("abort").newThread(completion.step() == null ? branch.lease::interrupt
+                JtaSupport.daemons("abort").newThread(completion.step == null ? branch.lease::interrupt
                         : branch.lease::stopStatements).start();
             }
         }
@@ -375,105 +368,57 @@ public final class GlobalTransaction implements Transaction {
         return rollbackThread != null && rollbackThread != Thread.currentThread();
     }
 
-    public boolean isRolledBack() {
-        return rolledBack;
-    }
-
     private boolean approveDecision() {
-        jta.diagnostics().checkDecision(this);
+        jta.diagnostics.checkDecision(this);
         return stopTimer();
     }
 
     void recordEnd(Outcome outcome) {
         stopTimer();
         rolledBack = outcome != Outcome.COMMITTED && outcome != Outcome.VOTED && outcome != Outcome.UNKNOWN;
-        jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);
+        jta.statistics.recordEnd(outcome, System.nanoTime() - beginTime);
     }
 
     private Outcome classify(XAException e) {
         return switch (e.errorCode) {
             case XAException.XAER_RMFAIL -> Outcome.UNKNOWN;
             case XAException.XA_HEURMIX, XAException.XA_HEURRB -> Outcome.HEURISTIC;
-            default -> completion.children().outsideWrite() != null ? Outcome.HEURISTIC : Outcome.ROLLED_BACK;
+            default -> completion.children.outsideWrite != null ? Outcome.HEURISTIC : Outcome.ROLLED_BACK;
         };
     }
 
-    private final class OnlyResource implements XAResource {
-        @Override
-        public void commit(Xid xid, boolean onePhase) throws XAException {
-            Outcome outcome = Outcome.UNKNOWN;
-            try {
-                if (isDoomed()) {
-                    throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
-                }
-                completion.commit(GlobalTransaction.this::approveDecision);
-                voted = completion.isNested();
-                outcome = voted ? Outcome.VOTED : Outcome.COMMITTED;
-            } catch (XAException e) {
-                uncertain = e.errorCode == XAException.XAER_RMFAIL || e.errorCode == XAException.XA_HEURMIX;
-                outcome = classify(e);
-                throw e;
-            } catch (RuntimeException | Error e) {
-                uncertain = true;
-                completion.abandon();
-                throw e;
-            } finally {
-                recordEnd(outcome);
-            }
-        }
-
-        @Override
-        public void rollback(Xid xid) {
-            Outcome outcome = Outcome.UNKNOWN;
-            try {
-                XAException result = completion.rollBack(null);
-                uncertain = result.errorCode == XAException.XA_HEURMIX;
-                incompleteRollback = uncertain ? result : null;
-                outcome = classify(result);
-            } catch (RuntimeException | Error e) {
-                uncertain = true;
-                completion.abandon();
-                throw e;
-            } finally {
-                recordEnd(outcome);
-            }
-        }
-
-        @Override
-        public int prepare(Xid xid) throws XAException {
+    /** Geronimo ends its only resource in one phase, and so neither prepares nor recovers it. */
+    private Object serveResource(String call) throws XAException {
+        if (call.equals("commit") || call.equals("rollback")) {
+            endBranches(call.equals("commit"));
+        } else if (call.equals("prepare")) {
             throw new XAException(XAException.XAER_PROTO);
         }
+        return call.equals("setTransactionTimeout") ? false : null;
+    }
 
-        @Override
-        public void start(Xid xid, int flags) {
-        }
-
-        @Override
-        public void end(Xid xid, int flags) {
-        }
-
-        @Override
-        public void forget(Xid xid) {
-        }
-
-        @Override
-        public Xid[] recover(int flag) {
-            return new Xid[0];
-        }
-
-        @Override
-        public boolean isSameRM(XAResource other) {
-            return other == this;
-        }
-
-        @Override
-        public int getTransactionTimeout() {
-            return 0;
-        }
-
-        @Override
-        public boolean setTransactionTimeout(int seconds) {
-            return false;
+    private void endBranches(boolean commits) throws XAException {
+        Outcome outcome = Outcome.UNKNOWN;
+        try {
+            if (!commits || isDoomed()) {
+                throw completion.rollBack(commits && expired ? new TimeoutException("the transaction has timed out") : null);
+            }
+            completion.commit(this::approveDecision);
+            voted = completion.nested;
+            outcome = voted ? Outcome.VOTED : Outcome.COMMITTED;
+        } catch (XAException e) {
+            uncertain = e.errorCode == XAException.XAER_RMFAIL || e.errorCode == XAException.XA_HEURMIX;
+            outcome = classify(e);
+            if (commits) {
+                throw e;
+            }
+            incompleteRollback = uncertain ? e : null;
+        } catch (RuntimeException | Error e) {
+            uncertain = true;
+            completion.abandon();
+            throw e;
+        } finally {
+            recordEnd(outcome);
         }
     }
 }

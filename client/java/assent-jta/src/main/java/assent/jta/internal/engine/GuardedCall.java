@@ -39,7 +39,7 @@ public final class GuardedCall {
         }
         if (writers.stream().anyMatch(branch -> branch != first && branch.seemsToWrite())) {
             Warnings.JTA.logOnce("An effect of the guard at {0} also writes elsewhere. That work commits before the guard rows, "
-                    + "so a crash can repeat it. Set assent.strict=true to commit both together", first.resource.name());
+                    + "so a crash can repeat it. Set assent.strict=true to commit both together", first.resource.name);
         }
         return writers.stream().filter(branch -> branch == first || branch.id.isLocal() || !mayHaveRunMethod()).toList();
     }

@@ -68,7 +68,7 @@ final class Handle implements InvocationHandler {
                     : lease.explainClosure(e);
         }
         Class<?> type = method.getReturnType();
-        lease.tables().noteCall(target, name, args);
+        lease.tables.noteCall(target, name, args);
         if (Statement.class.isAssignableFrom(type)) {
             result = routeCheck.protect((Framework.Tracked) self, result, type, Jdbc.findSql(null, args));
         }
@@ -79,7 +79,7 @@ final class Handle implements InvocationHandler {
         String name = savepoint.getSavepointName();
         try (Statement statement = target.createStatement()) {
             statement.execute(command + " " + (name == null ? "assent_" + Integer.toHexString(savepoint.getSavepointId())
-                    : lease.isPostgresql() ? RoleCheck.quote(name) : ServerSession.quoteMysql(name)));
+                    : lease.session.isPostgresql() ? RoleCheck.quote(name) : ServerSession.quoteMysql(name)));
         }
         return savepoint;
     }

@@ -7,7 +7,6 @@ import assent.jta.internal.cluster.Children;
 import assent.jta.internal.engine.Statistics.Outcome;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
-import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
@@ -52,26 +51,19 @@ public final class LocalDecision {
             String reason = refusal.getMessage().substring(refusal.code().length() + 2);
             throw new AssentException(refusal.code(), reason, transaction.firstFailure);
         }
-        transaction.completion.children().requireVotes();
-    }
-
-    /** Whether it has begun at the cluster. */
-    public boolean isKnown() {
-        return transaction.completion.isKnown();
+        transaction.completion.children.requireVotes();
     }
 
     /** Call it after the local transaction has written its row. If it throws, that transaction must not commit. */
     public void delegate(String queryUrl, String signingKey, JsonNode payload) {
         mayBeDelegated = true;
         try {
-            jta.client().post("/transaction/delegate", Map.of("xid", transaction.toString(), "branch", branch,
+            jta.client.post("/transaction/delegate", Map.of("xid", transaction.toString(), "branch", branch,
                     "queryUrl", queryUrl, "signingKey", signingKey, "payload", payload), null);
             isDelegated = true;
         } catch (AssentException e) {
-            boolean old = e.code().equals("NO_ROUTE") || e.code().equals("UPGRADE_PENDING");
-            throw new AssentException(old ? "UPGRADE_PENDING" : e instanceof OutcomeUnknownException ? "UNREACHABLE" : e.code(),
-                    "transaction " + transaction + " rolls back, because the cluster has not let its caller decide: "
-                    + (old ? "assent.jta=false needs feature level 27" : e.getMessage()), null);
+            throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because the cluster has not let its "
+                    + "caller decide", "assent.jta=false needs feature level 27");
         }
     }
 
@@ -81,7 +73,7 @@ public final class LocalDecision {
      * @param committed whether its commit is proven
      * @throws OutcomeUnknownException if neither this process nor the cluster can tell
      */
-    public boolean end(boolean committed) throws SystemException, InvalidTransactionException {
+    public boolean end(boolean committed) throws SystemException {
         try {
             String status = mayBeDelegated ? conclude(committed) : "";
             if (!committed && !isDelegated && status.isEmpty()) {
@@ -96,10 +88,7 @@ public final class LocalDecision {
             }
             return stands;
         } finally {
-            jta.suspend();
-            if (outer != null) {
-                jta.resume(outer);
-            }
+            jta.swap(outer);
         }
     }
 
@@ -109,11 +98,11 @@ public final class LocalDecision {
         JsonNode state = MissingNode.getInstance();
         try {
             do {
-                state = jta.client().withTimeout(CONCLUDE_TIMEOUT).post("/transaction/conclude" + Children.WAIT,
+                state = jta.client.withTimeout(CONCLUDE_TIMEOUT).post("/transaction/conclude" + Children.WAIT,
                         Map.of("xid", transaction.toString(), "branch", branch, "committed", committed), null);
             } while (PENDING.contains(state.path("status").asText()) && System.nanoTime() - start < AWAIT.toNanos());
             if (state.path("nestedCount").asInt() > 0 && state.path("status").asText().startsWith("COMMIT")) {
-                transaction.completion.children().awaitDescendants(start);
+                transaction.completion.children.awaitDescendants(start);
             }
         } catch (AssentException e) {
             JtaSupport.LOG.log(Level.DEBUG, "Cannot conclude " + transaction, e);

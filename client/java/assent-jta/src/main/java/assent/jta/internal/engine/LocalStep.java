@@ -18,7 +18,7 @@ public record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, S
     /** The transactions that cannot proceed until the step has ended. */
     public List<GlobalTransaction> listSuspended() {
         List<GlobalTransaction> suspended = new ArrayList<>();
-        for (LocalStep step = this; step != null && step.enclosing != null; step = step.enclosing.completion.step()) {
+        for (LocalStep step = this; step != null && step.enclosing != null; step = step.enclosing.completion.step) {
             suspended.add(step.enclosing);
         }
         return suspended;

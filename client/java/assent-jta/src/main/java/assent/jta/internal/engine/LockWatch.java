@@ -1,6 +1,7 @@
 package assent.jta.internal.engine;
 
 import assent.client.AssentClient;
+import assent.client.internal.Queries;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.BranchId;
 import assent.jta.internal.cluster.WaitReport;
@@ -81,17 +82,17 @@ final class LockWatch implements AutoCloseable {
 
     /** {@code request} is the joined request that this thread has suspended, or null. */
     LockWatch(TransactionEngine jta, XADataSource database, Pool.Lease lease, Completion own, GlobalTransaction request) {
-        LocalStep step = own.step();
+        LocalStep step = own.step;
         Completion completion = request == null ? own : request.completion;
-        this.client = jta.client();
+        this.client = jta.client;
         this.database = database;
         this.lease = lease;
-        this.xid = step != null && request == null ? (step.caller().completion.simulation() == null ? step.owner() : null)
-                : completion.isDeferred() ? completion.nesting().invitation.parent() : completion.xid();
-        this.suspended = step == null ? new HashSet<>() : step.listSuspendedSessions(lease.resource());
+        this.xid = step != null && request == null ? (step.caller().completion.simulation == null ? step.owner() : null)
+                : completion.isDeferred() ? completion.nesting.invitation.parent() : completion.xid;
+        this.suspended = step == null ? new HashSet<>() : step.listSuspendedSessions(lease.pool().resource);
         this.request = request;
         this.isStep = step != null;
-        Pool.Lease held = request == null ? null : completion.findLease(lease.resource());
+        Pool.Lease held = request == null ? null : completion.findLease(lease.pool().resource);
         if (held != null && held.serverId() != 0) {
             suspended.add(held.serverId());
         }
@@ -157,7 +158,7 @@ final class LockWatch implements AutoCloseable {
     }
 
     private boolean isBlockedBy(Set<Long> sessions) throws SQLException {
-        return !sessions.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS
+        return !sessions.isEmpty() && listBlockers(lease.session.isPostgresql() ? POSTGRESQL_SESSIONS
                 : composeInnodbQuery("trx_mysql_thread_id")).stream().map(Long::valueOf).anyMatch(sessions::contains);
     }
 
@@ -166,13 +167,13 @@ final class LockWatch implements AutoCloseable {
         Map<String, String> parents = new HashMap<>();
         nodes.forEach(node -> parents.put(node.path("xid").asText(), node.path("parent").asText()));
         Set<String> callers = Stream.iterate(xid, Objects::nonNull, parents::get).collect(Collectors.toSet());
-        return lease.pool().leases.stream().filter(other -> other != lease && callers.contains(other.xid()))
+        return lease.pool().leases.stream().filter(other -> other != lease && callers.contains(other.transaction.completion.xid))
                 .map(Pool.Lease::serverId).filter(id -> id != 0 && id != lease.serverId()).collect(Collectors.toSet());
     }
 
     /** The statement waits for one prepared id of each set. */
     private List<Set<String>> listBlockingBranches(long waitedMs) throws SQLException {
-        if (lease.isPostgresql()) {
+        if (lease.session.isPostgresql()) {
             return listBlockers(POSTGRESQL_BLOCKERS + (waitedMs < TABLE_WAIT_MS ? " and wanted.locktype <> 'relation'" : ""))
                     .stream().map(gid -> Set.of(decodeGid(gid))).toList();
         }
@@ -221,14 +222,7 @@ final class LockWatch implements AutoCloseable {
     }
 
     private Set<String> listBlockers(String sql) throws SQLException {
-        Set<String> found = new HashSet<>();
-        try (PreparedStatement statement = connect().prepareStatement(sql)) {
-            statement.setLong(1, lease.serverId());
-            for (ResultSet rows = statement.executeQuery(); rows.next();) {
-                found.add(rows.getString(1));
-            }
-        }
-        return found;
+        return Queries.listRows(connect(), sql, lease.serverId()).stream().map(row -> row.get(0)).collect(Collectors.toSet());
     }
 
     /** Also those of other transaction managers, since any of them may hold the lock. */

@@ -44,11 +44,6 @@ public final class Pool {
             + "instead of TRUNCATE, and run DDL outside the transaction";
     private static final String AFTER_DEADLOCK = "a deadlock has rolled back the entire branch, so the server refuses its "
             + "further statements. Repeat the entire transaction";
-    private static final String POSSIBLE_DEADLOCK = "the transaction holds locks in another database, so this may be a deadlock "
-            + "across databases, which no server detects. Let all transactions lock the databases in the same order";
-    private static final int MYSQL_LOCK_TIMEOUT = 1205;
-    /** PostgreSQL reports it after {@code lock_timeout}, and for {@code NOWAIT}. */
-    private static final String LOCK_NOT_AVAILABLE = "55P03";
 
     public final TransactionEngine jta;
     public final Resource resource;
@@ -104,7 +99,7 @@ public final class Pool {
         try {
             step.close();
         } catch (Exception e) {
-            JtaSupport.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+            JtaSupport.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name, e);
         }
     }
 
@@ -114,18 +109,19 @@ public final class Pool {
         public final Session session;
         /** Null unless the branch is at MariaDB or MySQL. */
         final WriteWatch writeWatch;
+        public final TableWatch tables;
+        public final VoteQueries.Ballot ballot;
+        Savepoints savepoints;
+        /** After the vote: whether the server has counted a write that no statement shows. */
+        boolean hasHiddenWrite;
+        /** The application's statements have ended, and any further ones are this library's. */
+        boolean voting;
         private final ConnectionHandler handler;
         private final Connection connection;
         private final Fence fence;
-        private final TableWatch tables;
-        private final VoteQueries.Ballot ballot;
         private Branch branch;
-        private Savepoints savepoints;
-        private boolean hasHiddenWrite;
         private boolean hasLostDeadlock;
         private boolean lacksFence;
-        /** The application's statements have ended, and any further ones are this library's. */
-        private boolean voting;
         /** PostgreSQL: the application has had the driver's objects. The session forgets that when it is released. */
         private boolean exposed;
         private volatile SQLException deadlock;
@@ -139,7 +135,7 @@ public final class Pool {
             this.fence = new Fence(session);
             this.ballot = voteQueries.createBallot(session, connection, fence);
             this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
-            this.tables = jta.diagnostics().watchBranch(this);
+            this.tables = jta.diagnostics.watchBranch(this);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -153,7 +149,7 @@ public final class Pool {
             session.join(this);
             leases.add(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
-            savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
+            savepoints = new Savepoints(session, transaction.completion.xid, branch.id.bqual());
             if (isolation != null && session.isPostgresql()) {
                 session.executeWithoutSavepoint(composeIsolationSql(isolation));
             }
@@ -162,7 +158,7 @@ public final class Pool {
         /** A handle for the application. Closing it does not end the branch. */
         synchronized Connection open() throws SQLException {
             if (released) {
-                throw new SQLException("the transaction has timed out, and has lost its connection to " + resource.name());
+                throw new SQLException("the transaction has timed out, and has lost its connection to " + resource.name);
             }
             return handler.connectionWrapper();
         }
@@ -181,7 +177,7 @@ public final class Pool {
                     protect(null);
                 }
             } catch (SQLException e) { // the transaction is aborted, which its vote reports
-                JtaSupport.LOG.log(Level.DEBUG, "Cannot identify a session of " + resource.name(), e);
+                JtaSupport.LOG.log(Level.DEBUG, "Cannot identify a session of " + resource.name, e);
             }
         }
 
@@ -210,7 +206,7 @@ public final class Pool {
             Completion completion = transaction.completion;
             GlobalTransaction request = jta.findSuspendedRequest(transaction);
             boolean mayDeadlock = request != null || completion.spansServices()
-                    || completion.step() != null && completion.step().caller() != null;
+                    || completion.step != null && completion.step.caller() != null;
             if (mayDeadlock || !SqlText.of(sql).isPlain) {
                 protect(sql);
             } else { // a plain statement cannot commit, so the fence can wait
@@ -219,7 +215,7 @@ public final class Pool {
             LockWatch watch = mayDeadlock && OwnSql.find() != OwnSql.GUARD && (session.isPostgresql() || session.isMysql())
                     ? new LockWatch(jta, target, this, completion, request) : null;
             try (watch) {
-                if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {
+                if (writeWatch != null && !branch.id.isLocal() && completion.nested) {
                     writeWatch.noteStatement(sql);
                 } else if (writeWatch != null && (branch.id.isLocal() ? needsReadOnlyVote() || savepoints.mayExist()
                         : mayHideOnlyWrite(sql))) {
@@ -248,7 +244,6 @@ public final class Pool {
                     SQLException refusal = explainRefusal(e);
                     throw sql == null || MAY_ROLL_BACK.matcher(sql).find() ? fail(refusal) : refusal;
                 }
-                explainLockTimeout(e);
                 throw deadlock != null ? deadlock : e;
             }
         }
@@ -267,15 +262,6 @@ public final class Pool {
             return explained;
         }
 
-        private void explainLockTimeout(SQLException error) {
-            boolean isTimeout = session.isMysql() ? error.getErrorCode() == MYSQL_LOCK_TIMEOUT
-                    : LOCK_NOT_AVAILABLE.equals(error.getSQLState());
-            if (isTimeout && transaction.listTableWatches().stream()
-                    .anyMatch(other -> other != tables && (other.hasLocked() || other.hasChangedRows()))) {
-                error.addSuppressed(new SQLException(POSSIBLE_DEADLOCK));
-            }
-        }
-
         private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
             if (!voting && OwnSql.find() != OwnSql.GUARD) {
                 tables.noteStatement(sql, result, error);
@@ -286,7 +272,7 @@ public final class Pool {
         }
 
         private void markWrite(String sql, Object result) {
-            for (Branch other : transaction.completion.branches()) {
+            for (Branch other : transaction.completion.branches) {
                 if (other.lease != null && other.lease.savepoints.needsMark(Savepoints.Crossing.WRITE)
                         && Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result)) {
                     other.lease.markCall(Savepoints.Crossing.WRITE);
@@ -297,7 +283,7 @@ public final class Pool {
         /** Whether the transaction could commit only if this branch, which cannot be prepared, has not written. */
         private boolean needsReadOnlyVote() {
             Completion completion = transaction.completion;
-            return completion.spansServices() || completion.step() != null && completion.branches().get(0) != branch;
+            return completion.spansServices() || completion.step != null && completion.branches.get(0) != branch;
         }
 
         /** An only writer that the cluster knows must prepare, so the server counts the writes of a query's functions. */
@@ -305,11 +291,6 @@ public final class Pool {
             return transaction.completion.isKnown() && !voting && !transaction.completion.spansServices()
                     && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && SqlText.of(sql).mayCallFunction()
                     && !StatementWatch.needsNeighbour(sql);
-        }
-
-        /** After the vote: whether the server has counted a write that no statement shows. */
-        boolean hasHiddenWrite() {
-            return hasHiddenWrite;
         }
 
         /** Makes the transaction rollback-only, because the application may catch the exception that this returns. */
@@ -320,28 +301,20 @@ public final class Pool {
 
         /** Agroal only says that a connection or statement is closed. */
         SQLException explainClosure(SQLException error) {
-            return !released || !transaction.hasExpired() || error.getSQLState() != null ? error : new SQLException(
+            return !released || !transaction.expired || error.getSQLState() != null ? error : new SQLException(
                     error.getMessage() + ", because its transaction has timed out", null, error.getErrorCode(), error);
         }
 
         /** The application wants its work undone, so that work must never commit. */
         SQLException refuseRollback() {
-            return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name()
+            return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name
                     + ", the transaction can only roll back", Fence.INVALID_TERMINATION));
         }
 
         /** A program may catch {@code refusal} and carry on, so only the diagnostics doom the transaction. */
         SQLException refuseCommit(SQLException refusal) {
-            jta.diagnostics().report(Diagnostics.Finding.REFUSED_COMMIT, resource.name());
+            jta.diagnostics.report(Diagnostics.Finding.REFUSED_COMMIT, resource.name);
             return refusal;
-        }
-
-        public TableWatch tables() {
-            return tables;
-        }
-
-        Savepoints savepoints() {
-            return savepoints;
         }
 
         /** A step or a request takes effect, whatever becomes of the savepoints that the branch has now. */
@@ -366,13 +339,13 @@ public final class Pool {
             if (crossing == Savepoints.Crossing.NONE) {
                 return;
             } else if (crossing == Savepoints.Crossing.WRITE) {
-                jta.diagnostics().report(Diagnostics.Finding.CROSSED_SAVEPOINT, resource.name());
+                jta.diagnostics.report(Diagnostics.Finding.CROSSED_SAVEPOINT, resource.name);
                 return;
             }
             String call = crossing == Savepoints.Crossing.STEP ? "step" : "request to another service";
-            String reason = "a rollback to a savepoint at " + resource.name() + " cannot undo the " + call + " that followed "
+            String reason = "a rollback to a savepoint at " + resource.name + " cannot undo the " + call + " that followed "
                     + "that savepoint. Move the " + call + " out of the savepoint";
-            if (crossing == Savepoints.Crossing.STEP || jta.isStrict() || transaction.completion.step() != null) {
+            if (crossing == Savepoints.Crossing.STEP || jta.isStrict() || transaction.completion.step != null) {
                 throw new AssentException("CONFLICT", reason, null);
             } else if (!warnedOfSavepoint.getAndSet(true)) {
                 JtaSupport.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this in {0}: {1}", transaction, reason);
@@ -381,17 +354,13 @@ public final class Pool {
 
         /** From another thread: the running statement waits for a lock that is held until the transaction has ended. */
         void endDeadlock(String cause, GlobalTransaction request) {
-            String reason = "deadlock at " + resource.name() + ": " + cause;
+            String reason = "deadlock at " + resource.name + ": " + cause;
             deadlock = new SQLException(reason, "40000");
             transaction.recordDeadlock(new AssentException("CONFLICT", reason, null));
             if (request != null) { // its response names the cause
-                request.recordDeadlock(transaction.deadlock());
+                request.recordDeadlock(transaction.deadlock);
             }
             interrupt();
-        }
-
-        String xid() {
-            return transaction.completion.xid();
         }
 
         /** The number by which the server's lists of locks name this session. */
@@ -405,7 +374,7 @@ public final class Pool {
                 session.executeWithoutSavepoint(composeIsolationSql(level));
             } else if (level != session.driver.getTransactionIsolation()) {
                 if (session.isUsed()) {
-                    throw new SQLException("the isolation level must be set before the first statement at " + resource.name(),
+                    throw new SQLException("the isolation level must be set before the first statement at " + resource.name,
                             "25001");
                 }
                 try {
@@ -419,18 +388,6 @@ public final class Pool {
             }
         }
 
-        boolean isPostgresql() {
-            return session.isPostgresql();
-        }
-
-        Resource resource() {
-            return resource;
-        }
-
-        boolean belongsTo(GlobalTransaction other) {
-            return transaction == other;
-        }
-
         /** Whether the library knows the database's SQL. */
         public boolean isKnownProduct() {
             return session.isPostgresql() || session.isMysql();
@@ -442,7 +399,8 @@ public final class Pool {
         }
 
         XaTransaction identifyTransaction() {
-            return new XaTransaction(xid(), transaction.completion.step() == null ? null : transaction.completion.step().owner());
+            return new XaTransaction(transaction.completion.xid, transaction.completion.step == null
+                    ? null : transaction.completion.step.owner());
         }
 
         /** After it has voted as a reader. */
@@ -461,9 +419,9 @@ public final class Pool {
          */
         Vote vote(boolean guard, String xid, String name) throws SQLException {
             Vote vote = determineVote(guard, xid, name);
-            if (vote == Vote.READ && transaction.completion.isNested() && tables.holdsExplicitLock()) {
+            if (vote == Vote.READ && transaction.completion.nested && tables.holdsExplicitLock()) {
                 if (branch.id.isLocal()) {
-                    jta.diagnostics().report(Diagnostics.Finding.BRIEF_LOCK, resource.name());
+                    jta.diagnostics.report(Diagnostics.Finding.BRIEF_LOCK, resource.name);
                 } else {
                     vote = Vote.WROTE; // a prepared branch keeps the lock until the caller's end
                 }
@@ -474,7 +432,7 @@ public final class Pool {
 
         private Vote determineVote(boolean guard, String xid, String name) throws SQLException {
             if (released) {
-                throw new SQLException("the connection to " + resource.name() + " has been closed");
+                throw new SQLException("the connection to " + resource.name + " has been closed");
             }
             handler.transactionBeforeCompletion(true);
             voting = true;
@@ -483,17 +441,17 @@ public final class Pool {
             }
             boolean onlyRead = writeWatch != null && branch.id.isLocal() && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();
-            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && tables.hasIrreversibleChanges()) {
-                String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
+            if (!onlyRead && transaction.completion.nested && session.isMysql() && tables.hasIrreversibleChanges()) {
+                String reason = "a table at " + resource.name + " has no transactions, so no rollback undoes its changes";
                 Warnings.JTA.logOnce("In a joined request, {0}. Use InnoDB", reason);
-                transaction.completion.children().recordOutsideWrite(reason);
+                transaction.completion.children.outsideWrite = reason;
             }
             if (countsAsWriter()) {
                 hasHiddenWrite = writeWatch != null && !branch.id.isLocal() && !transaction.completion.spansServices()
                         && !tables.hasChangedRows() && writeWatch.hasCountedWrite();
                 return onlyRead ? Vote.READ : Vote.WROTE;
             }
-            if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
+            if (transaction.completion.branches.size() == 1 && !transaction.completion.spansServices()) {
                 ballot.askOnlyBranch(transaction.completion.isKnown());
                 return Vote.WROTE; // it commits in one phase even if it only read
             }
@@ -501,9 +459,9 @@ public final class Pool {
         }
 
         private void noteUnsentBatch() throws SQLException {
-            String reason = "a batch of statements at " + resource.name() + " was never executed, so the commit lacks it. A "
+            String reason = "a batch of statements at " + resource.name + " was never executed, so the commit lacks it. A "
                     + "StatelessSession loses its batch if it is closed before the commit, and MyBatis if it writes during it";
-            if (jta.isStrict() || transaction.completion.step() != null) {
+            if (jta.isStrict() || transaction.completion.step != null) {
                 throw new SQLException(reason, "25000");
             } else if (!warnedOfBatch.getAndSet(true)) {
                 JtaSupport.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
@@ -526,17 +484,9 @@ public final class Pool {
             if (!known && exposed && !warnedOfDriver.getAndSet(true)) {
                 JtaSupport.LOG.log(Level.WARNING, "Transaction {0} is rolled back, but it has used an unwrapped connection at "
                         + "{1}. If that has run a ROLLBACK in SQL, later statements may have been committed", transaction,
-                        resource.name());
+                        resource.name);
             }
             return fence.isLost();
-        }
-
-        public VoteQueries.Ballot ballot() {
-            return ballot;
-        }
-
-        boolean isVoting() {
-            return voting;
         }
 
         boolean isReleased() {

@@ -17,7 +17,6 @@ import io.agroal.pool.wrapper.ConnectionWrapper;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.SQLFeatureNotSupportedException;
 import java.sql.SQLTransientConnectionException;
 import java.time.Duration;
 import java.util.Collection;
@@ -27,7 +26,6 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.logging.Logger;
 import javax.sql.XADataSource;
 import org.hibernate.FlushMode;
 
@@ -40,10 +38,10 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
     private static final Duration ACQUISITION_TIMEOUT = Duration.ofSeconds(30);
     private static final long RESERVE_POLL_MS = 5;
 
+    public final String name;
+    public final int maxSize;
     private final TransactionEngine jta;
-    private final String name;
     private final Pool pool;
-    private final int maxSize;
     private final Semaphore permits;
     private final AtomicBoolean usesReserve = new AtomicBoolean();
     private final AgroalDataSource agroal;
@@ -51,7 +49,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
 
     public PoolDataSource(TransactionEngine jta, Resource resource, XADataSource target, int maxSize) {
         this.jta = jta;
-        this.name = resource.name();
+        this.name = resource.name;
         this.pool = new Pool(jta, resource, target);
         this.maxSize = maxSize;
         this.permits = new Semaphore(maxSize, true);
@@ -64,7 +62,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
                         .connectionValidator(ConnectionValidator.defaultValidatorWithTimeout(5))
                         .exceptionSorter(PoolDataSource::isFatal)
                         .connectionFactoryConfiguration(f -> f.connectionProviderClass(GivenXaDataSource.class)));
-        this.agroal = GivenXaDataSource.with(Session.wrap(target, jta, pool),
+        this.agroal = GivenXaDataSource.with(Session.wrap(XADataSource.class, target, jta, pool),
                 () -> new io.agroal.pool.DataSource(configuration.get(), new ReturnListener()));
     }
 
@@ -78,7 +76,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
         GlobalTransaction transaction = jta.activeTransaction();
         Pool.Lease lease = pool.findLease(transaction);
         if (lease != null) {
-            return Handle.open(lease, jta.framework());
+            return Handle.open(lease, jta.framework);
         }
         if (transaction == null && jta.currentTransaction() != null && jta.currentTransaction().wasRolledBackElsewhere()) {
             throw new SQLException("another thread has rolled back this thread's transaction, so further work would commit by "
@@ -86,11 +84,11 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
         }
         ConnectionWrapper connection = borrow(transaction);
         if (transaction != null) {
-            return Handle.open(pool.enlist(transaction, connection), jta.framework());
+            return Handle.open(pool.enlist(transaction, connection), jta.framework);
         }
         connection.getHandler().transactionCheckCallback(() -> {
             if (jta.isActive()) {
-                throw new SQLException(OutsideRule.REASON, "25000");
+                throw new SQLException(Session.OUTSIDE, "25000");
             }
             return false;
         });
@@ -110,14 +108,6 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
         return null;
     }
 
-    public String name() {
-        return name;
-    }
-
-    public int maxSize() {
-        return maxSize;
-    }
-
     public int countActive() {
         return borrowed.size();
     }
@@ -127,7 +117,7 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
     }
 
     private ConnectionWrapper borrow(GlobalTransaction transaction) throws SQLException {
-        LocalStep step = transaction == null ? null : transaction.completion.step();
+        LocalStep step = transaction == null ? null : transaction.completion.step;
         acquirePermit(transaction == null ? Long.MAX_VALUE : transaction.completion.remainingNanos(),
                 step != null && step.listSuspended().stream().anyMatch(caller -> pool.findLease(caller) != null));
         ConnectionWrapper connection = null;
@@ -239,11 +229,6 @@ public final class PoolDataSource extends FixedDataSource implements AgroalDataS
     @Override
     public List<AgroalPoolInterceptor> getPoolInterceptors() {
         return agroal.getPoolInterceptors();
-    }
-
-    @Override
-    public Logger getParentLogger() throws SQLFeatureNotSupportedException {
-        return agroal.getParentLogger();
     }
 
     /** Agroal calls {@code beforeConnectionReturn} and then one of the others on the returning thread. */

@@ -62,7 +62,7 @@ public final class Recovery {
             if (waits || status.equals("PREPARING")) {
                 schedulePoll(xid, branch, Math.min(pauseMs * 3 / 2, PAUSE_MS_MAX), orderWaitMs - (waits ? pauseMs : 0));
             } else if (branch.lease == null) {
-                branch.resource.connector().connect(xa -> { // a round may have been faster
+                branch.resource.connector.connect(xa -> { // a round may have been faster
                     if (BranchId.list(xa).contains(branch.id) && finish(new Branch(branch.resource, true, branch.id, xa, null))) {
                         report(xid, branch.id.bqual());
                     }
@@ -86,7 +86,7 @@ public final class Recovery {
         if (ending != Ending.AS_DECIDED) {
             unreported.put(List.of(xid, name), Map.of("xid", xid, "branch", name,
                     "outcome", ending == Ending.UNVERIFIED ? "UNVERIFIED" : "HEURISTIC",
-                    "error", branch.resource.name() + " ended the branch with the XA error " + branch.errorCode()));
+                    "error", branch.resource.name + " ended the branch with the XA error " + branch.errorCode()));
         }
     }
 
@@ -105,10 +105,10 @@ public final class Recovery {
                 adopted.removeIf(branch -> branch.resource == resource && retry(branch));
                 // Read first: a branch that was decided before the scan and is missing in it has ended.
                 List<Awaited> awaited = listAwaited(resource);
-                resource.connector().connect(xa -> scan(resource, registration.path("tag").asText(), xa, awaited));
+                resource.connector.connect(xa -> scan(resource, registration.path("tag").asText(), xa, awaited));
             }
         } catch (Exception e) {
-            JtaSupport.LOG.log(Level.WARNING, "Cannot recover {0} now: {1}", resource.name(), e);
+            JtaSupport.LOG.log(Level.WARNING, "Cannot recover {0} now: {1}", resource.name, e);
         }
     }
 
@@ -152,13 +152,13 @@ public final class Recovery {
         if (!decision.equals("COMMIT") && !decision.equals("ROLLBACK")) {
             return false;
         }
-        boolean isRepeated = branch.error() != null && branch.errorCode() != XAException.XAER_NOTA;
+        boolean isRepeated = branch.error != null && branch.errorCode() != XAException.XAER_NOTA;
         Ending ending = branch.finish(decision.equals("COMMIT"));
         if (decision.equals("COMMIT") && ending == Ending.PENDING && branch.hasFailedForGood(isRepeated)) {
             ending = Ending.UNVERIFIED;
         }
         JtaSupport.LOG.log(ending == Ending.AS_DECIDED ? Level.INFO : Level.WARNING, "{0} of {1}: {2}", decision, branch,
-                ending == Ending.AS_DECIDED ? "done" : ending + ", " + branch.error());
+                ending == Ending.AS_DECIDED ? "done" : ending + ", " + branch.error);
         if (ending == Ending.PENDING) {
             return false;
         }
@@ -168,20 +168,20 @@ public final class Recovery {
             noteEnding(answer.path("xid").asText(), answer.path("branch").asText(), branch, ending);
             report(answer.path("xid").asText(), answer.path("branch").asText());
         }
-        branch.forgetAfter(branch.error());
+        branch.forgetAfter(branch.error);
         return true;
     }
 
     private List<Awaited> listAwaited(Resource resource) {
         List<Awaited> awaited = new ArrayList<>();
-        String query = "/transactions?status=COMMITTING,ROLLING_BACK&olderThanMs=2000&resource=" + resource.name();
+        String query = "/transactions?status=COMMITTING,ROLLING_BACK&olderThanMs=2000&resource=" + resource.name;
         String after = "";
         do {
             JsonNode page = client.get(query + after);
             for (JsonNode transaction : page.path("transactions")) {
                 String xid = transaction.path("xid").asText();
                 for (JsonNode branch : client.get("/transaction/" + BranchId.encode(xid)).path("branches")) {
-                    if (branch.path("resource").asText().equals(resource.name())
+                    if (branch.path("resource").asText().equals(resource.name)
                             && branch.path("status").asText().matches("CONFIRMING|CANCELLING")) {
                         awaited.add(new Awaited(xid, branch.path("branch").asText(), branch.path("preparedId").asText()));
                     }

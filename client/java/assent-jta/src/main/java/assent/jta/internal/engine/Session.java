@@ -5,6 +5,7 @@ import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
 import assent.client.internal.OwnSql;
+import assent.client.internal.Queries;
 import assent.jta.internal.SqlText;
 import assent.jta.internal.WriteRule;
 import assent.jta.internal.sql.Fence;
@@ -17,7 +18,6 @@ import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -30,15 +30,16 @@ import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.XAConnection;
-import javax.sql.XADataSource;
 
 /**
  * One database session, between the pool and the driver. It observes the borrower's calls, so that it can cancel the
  * running statement, protect a branch, and restore the session's state for the next borrower.
  */
-public final class Session extends ServerSession implements InvocationHandler {
+public final class Session extends ServerSession implements InvocationHandler, WriteRule {
     static final String ONLY_MANAGER =
             "this connection takes part in a JTA transaction, which only its transaction manager may end";
+    static final String OUTSIDE = "a connection or statement that was obtained outside the current transaction takes no part in "
+            + "it. Obtain it within the transaction";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
             + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
     private static final Set<String> ROW_WRITES = Set.of("insertRow", "updateRow", "deleteRow");
@@ -54,7 +55,6 @@ public final class Session extends ServerSession implements InvocationHandler {
 
     private final TransactionEngine jta;
     private final Pool pool;
-    private final WriteRule outsideRule;
     private final Map<Method, Object[]> restorations = new HashMap<>();
     private final Set<Statement> unsentBatches = Collections.newSetFromMap(new IdentityHashMap<>());
     private volatile Pool.Lease lease;
@@ -68,22 +68,15 @@ public final class Session extends ServerSession implements InvocationHandler {
         super(driver);
         this.jta = jta;
         this.pool = pool;
-        this.outsideRule = new OutsideRule(jta);
     }
 
-    /** Returns a data source whose connections have a session. */
-    static XADataSource wrap(XADataSource target, TransactionEngine jta, Pool pool) {
-        return createProxy(XADataSource.class, (self, method, args) -> {
+    /** Returns a data source, or a connection of one, whose plain connections have a session. */
+    static <T> T wrap(Class<T> type, Object target, TransactionEngine jta, Pool pool) {
+        return createProxy(type, (self, method, args) -> {
             Object result = forward(target, method, args);
-            return result instanceof XAConnection connection ? wrap(connection, jta, pool) : result;
-        });
-    }
-
-    private static XAConnection wrap(XAConnection target, TransactionEngine jta, Pool pool) {
-        return createProxy(XAConnection.class, (self, method, args) -> {
-            Object result = forward(target, method, args);
-            return method.getName().equals("getConnection")
-                    ? createProxy(Connection.class, new Session((Connection) result, jta, pool)) : result;
+            return method.getReturnType() == XAConnection.class ? wrap(XAConnection.class, result, jta, pool)
+                    : method.getReturnType() != Connection.class ? result
+                    : createProxy(Connection.class, new Session((Connection) result, jta, pool));
         });
     }
 
@@ -111,7 +104,7 @@ public final class Session extends ServerSession implements InvocationHandler {
             rollBack();
         }
         boolean hadBranch = lease != null;
-        if (hadBranch && isMysql() && lease.tables().hasCalledAt()) { // the next borrower would seem to be an AT branch
+        if (hadBranch && isMysql() && lease.tables.hasCalledAt()) { // the next borrower would seem to be an AT branch
             execute("set @assent_at_xid = null");
         }
         lease = null;
@@ -200,12 +193,12 @@ public final class Session extends ServerSession implements InvocationHandler {
                 return self == args[0];
             }
             boolean outside = ROW_WRITES.contains(method.getName()) && isOutside(lease);
-            if (outside && outsideRule.refusesWrites()) {
-                throw outsideRule.refuseWrite(null);
+            if (outside && refusesWrites()) {
+                throw refuseWrite(null);
             }
             Object result = forward(rows, method, args);
             if (outside) {
-                outsideRule.noteWrite();
+                noteWrite();
             }
             return result;
         });
@@ -214,7 +207,25 @@ public final class Session extends ServerSession implements InvocationHandler {
     /** Whether the thread has a transaction to which {@code branch}, which may be null, does not belong. */
     private boolean isOutside(Pool.Lease branch) {
         GlobalTransaction current = jta.activeTransaction();
-        return current != null && (branch == null || !branch.belongsTo(current));
+        return current != null && (branch == null || branch.transaction != current);
+    }
+
+    /** This and the next two methods are the rule for a statement that {@link #isOutside}. */
+    @Override
+    public boolean refusesWrites() {
+        return jta.isActive() && jta.refusesOutsideWrites();
+    }
+
+    @Override
+    public SQLException refuseWrite(SQLException cause) {
+        return new SQLException(OUTSIDE, "25000", cause);
+    }
+
+    @Override
+    public void noteWrite() {
+        if (jta.isActive()) {
+            jta.noteOutsideWrite(OUTSIDE);
+        }
     }
 
     /** The borrower gets one of the driver's objects, whose calls this class does not see. */
@@ -237,7 +248,7 @@ public final class Session extends ServerSession implements InvocationHandler {
         String text = given != null ? given : prepared;
         Pool.Lease branch = lease;
         if (branch != null && text != null && (executes || given != null) && OwnSql.find() != OwnSql.GUARD) {
-            branch.savepoints().noteStatement(text);
+            branch.savepoints.noteStatement(text);
         }
         if (name.equals("unwrap")) {
             expose();
@@ -252,16 +263,16 @@ public final class Session extends ServerSession implements InvocationHandler {
         }
         used = true;
         ServerWrites.Execution execution = () -> forward(statement, method, args);
-        if (branch != null && branch.isVoting()) {
+        if (branch != null && branch.voting) {
             return branch.execute(text, statement, () -> run(statement, execution::run));
         }
         if (OwnSql.find() != OwnSql.GUARD) {
             jta.checkCaller();
         }
-        WriteRule ofThread = jta.diagnostics().prepareStatement(pool, this, branch != null, text);
+        WriteRule ofThread = jta.diagnostics.prepareStatement(pool, this, branch != null, text);
         Consumer<SQLException> failBranch = branch == null ? null : branch::fail;
         boolean autoCommit = branch == null && driver.getAutoCommit();
-        WriteRule rule = isOutside(branch) ? outsideRule : autoCommit ? jta.framework().findAutoCommitRule() : null;
+        WriteRule rule = isOutside(branch) ? this : autoCommit ? jta.framework.findAutoCommitRule() : null;
         Execution<Object, Throwable> checked = () -> run(statement,
                 () -> watch.execute(rule, ofThread, failBranch, method, text, execution));
         return branch != null ? branch.execute(text, statement, checked) : checked.run();
@@ -319,12 +330,7 @@ public final class Session extends ServerSession implements InvocationHandler {
             }
         }
         if (changedBySql && isPostgresql()) {
-            try (PreparedStatement statement = driver.prepareStatement(
-                    "select set_config('role', ?, false), set_config('search_path', ?, false)")) {
-                statement.setString(1, role);
-                statement.setString(2, searchPath);
-                statement.execute();
-            }
+            Queries.findRow(driver, "select set_config('role', ?, false), set_config('search_path', ?, false)", role, searchPath);
         } else if (changedBySql && catalog != null) {
             execute("use " + quoteMysql(catalog));
         }

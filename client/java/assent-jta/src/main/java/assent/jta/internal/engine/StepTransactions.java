@@ -15,36 +15,21 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Supplier;
+import java.util.function.BiFunction;
 import javax.sql.DataSource;
 
 /** Not part of the API. Connects the starter's declared steps to JTA transactions; docs/reference/steps.md has the protocol. */
 public final class StepTransactions {
     private static final SecureRandom RANDOM = new SecureRandom();
+    private static final String NEEDS_LEVEL = "steps need a cluster at feature level 16";
 
     private final TransactionEngine jta;
     private final List<byte[]> keys;
-
-    /** The requests that a step sends. */
-    @FunctionalInterface
-    public interface Cluster {
-        JsonNode post(String path, Map<String, Object> fields);
-    }
 
     /** {@code keys} are those of {@code AssentPropagation}. */
     public StepTransactions(TransactionEngine jta, List<String> keys) {
         this.jta = jta;
         this.keys = Invitation.parseKeys(keys);
-    }
-
-    /** The application has a step, so joined requests may do without a nested transaction. */
-    public void noteStep() {
-        jta.noteSteps();
-    }
-
-    /** {@code check} explains why the code that is running must not use assent, or returns null. */
-    public void setCallerCheck(Supplier<String> check) {
-        jta.setCallerCheck(check);
     }
 
     public static String makeBranch() {
@@ -57,24 +42,22 @@ public final class StepTransactions {
         return keys.stream().map(key -> Hmac.compute(key, text)).toList();
     }
 
-    public void delegate(LocalDecision decision, String queryUrl, JsonNode payload) {
-        decision.delegate(queryUrl, deriveKeys(LocalDecision.CALLER, decision.branch).get(0), payload);
+    /** The transaction rolls back, so no outcome is unknown. */
+    static AssentException explain(AssentException e, String failure, String ifOld) {
+        boolean old = e.code().equals("NO_ROUTE") || e.code().equals("UPGRADE_PENDING");
+        return new AssentException(old ? "UPGRADE_PENDING" : e instanceof OutcomeUnknownException ? "UNREACHABLE" : e.code(),
+                failure + ": " + (old ? ifOld : e.getMessage()), null);
     }
 
     /** The resource name of the pool to which {@code source} now leads, or null if that is not one of this manager. */
     public String findResource(DataSource source) throws SQLException {
         return source.isWrapperFor(PoolDataSource.class) && source.unwrap(jta.getClass()) == jta
-                ? source.unwrap(PoolDataSource.class).name() : null;
-    }
-
-    /** Whether the thread's transaction, which must exist, has called a step. */
-    public boolean hasCalledStep() {
-        return jta.activeTransaction().hasCalledStep;
+                ? source.unwrap(PoolDataSource.class).name : null;
     }
 
     /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
     public Attempt begin(String step) {
-        jta.framework().prepareCall();
+        jta.framework.prepareCall();
         GlobalTransaction transaction = jta.callingTransaction();
         if (transaction != null && transaction.delegate.getRollbackOnly()) {
             throw transaction.refuseWork("the step " + step + " does not run");
@@ -84,24 +67,24 @@ public final class StepTransactions {
 
     /** Makes the thread's new transaction the local one of a step. {@code attempt} is null for a callback. */
     public void enter(Attempt attempt) {
-        jta.activeTransaction().completion.setStep(attempt == null ? new LocalStep(null, null, null)
-                : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner));
+        jta.activeTransaction().completion.step = attempt == null ? new LocalStep(null, null, null)
+                : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner);
     }
 
     /** The steps of the thread's transaction send their requests to {@code cluster}, and no other service takes part. */
-    public void simulate(Cluster cluster) {
-        jta.framework().prepareCall();
-        jta.activeTransaction().completion.simulate(cluster);
+    public void simulate(BiFunction<String, Map<String, Object>, JsonNode> cluster) {
+        jta.framework.prepareCall();
+        jta.activeTransaction().completion.simulation = cluster;
     }
 
     /** One call of a step. The transaction cannot commit unless it ends with {@link #succeed}. */
     public final class Attempt {
+        public final String branch;
         private final GlobalTransaction transaction;
         /** The thread's transaction: {@link #transaction}, or the local one of an enclosing step. */
         private final GlobalTransaction enclosing = jta.activeTransaction();
         private final Completion completion;
         private final String step;
-        private final String branch;
         private String owner;
 
         private Attempt(GlobalTransaction transaction, String step) {
@@ -110,14 +93,10 @@ public final class StepTransactions {
             this.step = step;
             enclosing.prepareCall();
             enclosing.markCall(Savepoints.Crossing.STEP);
-            this.branch = completion.nesting() != null && completion.nesting().needsClaim() ? completion.xid() : makeBranch();
-            if (completion.simulation() == null) {
-                completion.children().addStep(branch);
+            this.branch = completion.nesting != null && completion.nesting.needsClaim() ? completion.xid : makeBranch();
+            if (completion.simulation == null) {
+                completion.children.addStep(branch);
             }
-        }
-
-        public String branch() {
-            return branch;
         }
 
         /** The JDBC isolation level that its caller has chosen if that is at least REPEATABLE READ, or {@code otherwise}. */
@@ -135,18 +114,18 @@ public final class StepTransactions {
         /** {@code plan} has the URLs and the payload. Returns the xid of the outermost transaction. */
         public String register(Map<String, Object> plan) {
             Map<String, Object> fields = new HashMap<>(plan);
-            fields.putAll(Map.of("xid", completion.xid(), "branch", branch, "step", step,
+            fields.putAll(Map.of("xid", completion.xid, "branch", branch, "step", step,
                     "signingKey", deriveKeys(step, branch).get(0)));
             try {
-                if (!completion.isDeferred() && completion.simulation() == null) {
+                if (!completion.isDeferred() && completion.simulation == null) {
                     completion.ensureBegun();
                 }
-                JsonNode response = completion.isDeferred() ? completion.nesting().registerStep(fields)
+                JsonNode response = completion.isDeferred() ? completion.nesting.registerStep(fields)
                         : post("/transaction/step", fields);
                 owner = response.path("xid").asText();
                 return owner;
             } catch (AssentException e) {
-                throw explain("register", e);
+                throw explain(e, "cannot register the step " + step, NEEDS_LEVEL);
             }
         }
 
@@ -154,12 +133,12 @@ public final class StepTransactions {
             try {
                 post("/transaction/branch/change", Map.of("xid", owner, "branch", branch, "result", result));
             } catch (AssentException e) {
-                throw explain("store the result of", e);
+                throw explain(e, "cannot store the result of the step " + step, NEEDS_LEVEL);
             }
         }
 
         public void succeed() {
-            completion.children().recordVote(branch);
+            completion.children.recordVote(branch);
         }
 
         /** The calling service learns of {@code detail}, but not of {@code cause}, which may be null. */
@@ -168,15 +147,7 @@ public final class StepTransactions {
         }
 
         private JsonNode post(String path, Map<String, Object> fields) {
-            return completion.simulation() != null ? completion.simulation().post(path, fields) : jta.client().post(path, fields);
-        }
-
-        /** The transaction rolls back, so no outcome is unknown. */
-        private AssentException explain(String action, AssentException e) {
-            boolean old = e.code().equals("NO_ROUTE") || e.code().equals("UPGRADE_PENDING");
-            return new AssentException(old ? "UPGRADE_PENDING" : e instanceof OutcomeUnknownException ? "UNREACHABLE" : e.code(),
-                    "cannot " + action + " the step " + step + ": "
-                    + (old ? "steps need a cluster at feature level 16" : e.getMessage()), null);
+            return completion.simulation != null ? completion.simulation.apply(path, fields) : jta.client.post(path, fields);
         }
     }
 }

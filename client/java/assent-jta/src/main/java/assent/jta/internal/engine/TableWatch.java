@@ -9,12 +9,10 @@ import assent.jta.internal.sql.Catalog;
 import assent.jta.internal.sql.VoteQueries;
 import assent.jta.internal.sql.WrittenTables;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
@@ -35,7 +33,7 @@ public class TableWatch {
             + "(?:update|(?:delete\\s+|select\\b(?!.*\\bselect\\b).*?\\b)from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
     private static final String TABLES = "select relnamespace::regnamespace || '.' || relname, "
-            + "bool_or(mode not in ('AccessShareLock', 'RowShareLock')) from pg_catalog.pg_locks "
+            + "bool_or(mode not in ('AccessShareLock', 'RowShareLock'))::text from pg_catalog.pg_locks "
             + "join pg_catalog.pg_class c on c.oid = relation where pid = pg_backend_pid() and relkind in ('r', 'p', 'f') "
             + "and relnamespace <> 'pg_catalog'::regnamespace and not starts_with(relname, 'assent_') group by 1";
     private static final String WITHOUT_TRANSACTIONS = "select 1 from information_schema.tables join information_schema.engines "
@@ -53,9 +51,9 @@ public class TableWatch {
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
             + "and current_setting('transaction_read_only') = 'off'";
 
+    public final Session session;
     protected final Pool.Lease lease;
     protected final TransactionEngine jta;
-    protected final Session session;
     protected final GlobalTransaction transaction;
     protected final Resource resource;
     protected final Catalog catalog;
@@ -111,8 +109,8 @@ public class TableWatch {
             hasTemporaryTable |= TEMPORARY.matcher(sql).lookingAt();
             hasCalledAt |= BEGINS_AT.matcher(sql).find();
         }
-        if (changes && transaction.completion.isNested()) {
-            jta.framework().noteJoinedWrite();
+        if (changes && transaction.completion.nested) {
+            jta.framework.noteJoinedWrite();
             Matcher target = Jdbc.TARGET.matcher(String.valueOf(sql));
             if (session.isMysql() && target.lookingAt()) {
                 changedTables.add(target.group(2));
@@ -125,8 +123,8 @@ public class TableWatch {
 
     private void noteRows(String sql, Object result, boolean takesLock, boolean onlyReads) throws SQLException {
         hasLocked |= takesLock;
-        Children children = transaction.completion.children();
-        if ((transaction.completion.branches().size() > 1 || children.hasWrites()) && !takesLock && readsRows(sql, onlyReads)) {
+        Children children = transaction.completion.children;
+        if ((transaction.completion.branches.size() > 1 || children.hasWrites()) && !takesLock && readsRows(sql, onlyReads)) {
             children.recordRead();
             for (TableWatch other : transaction.listTableWatches()) {
                 if (other != this && (other.hasLocked || other.hasChangedRows)) {
@@ -145,7 +143,7 @@ public class TableWatch {
 
     /** The checksums of the writes that its statements must not miss. Only a joined request can be a lookup. */
     protected Set<String> listHidden() {
-        return transaction.completion.isNested() && !jta.allowsUnseenWrites ? transaction.hiddenWrites : Set.of();
+        return transaction.completion.nested && !jta.allowsUnseenWrites ? transaction.hiddenWrites : Set.of();
     }
 
     /** The statement itself has searched no rows, but its triggers may have. */
@@ -154,7 +152,7 @@ public class TableWatch {
 
     /** Follows the application's last statement. */
     protected void noteVote(VoteQueries.Vote vote) throws SQLException {
-        if (vote == VoteQueries.Vote.WROTE && transaction.completion.isNested()) {
+        if (vote == VoteQueries.Vote.WROTE && transaction.completion.nested) {
             transaction.votedWrites.addAll(listWrites());
         }
     }
@@ -178,12 +176,9 @@ public class TableWatch {
         if (!hasTemporaryTable) {
             return session.hasIrreversibleChanges();
         }
-        try (PreparedStatement statement = session.driver.prepareStatement(WITHOUT_TRANSACTIONS)) {
-            for (String table : changedTables) {
-                statement.setString(1, table);
-                if (session.run(statement, statement::executeQuery).next()) {
-                    return true;
-                }
+        for (String table : changedTables) {
+            if (!session.listRows(WITHOUT_TRANSACTIONS, table).isEmpty()) {
+                return true;
             }
         }
         return false;
@@ -222,12 +217,7 @@ public class TableWatch {
 
     /** Whether it holds a lock that PostgreSQL grants without a transaction id. */
     boolean holdsExplicitLock() throws SQLException {
-        if (!session.isPostgresql() || statements == 0 && !session.isExposed()) {
-            return false;
-        }
-        try (PreparedStatement statement = session.driver.prepareStatement(EXPLICIT_LOCKS)) {
-            return session.run(statement, statement::executeQuery).next();
-        }
+        return session.isPostgresql() && (statements > 0 || session.isExposed()) && !session.listRows(EXPLICIT_LOCKS).isEmpty();
     }
 
     /** For each table that it has used, whether it has written. Only PostgreSQL needs no {@code wrote}. */
@@ -235,13 +225,8 @@ public class TableWatch {
         if (!session.isPostgresql()) {
             return Map.of(WrittenTables.ANY, wrote);
         } else if (locks == null || session.isExposed()) {
-            Map<String, Boolean> tables = new HashMap<>();
-            try (PreparedStatement statement = session.driver.prepareStatement(TABLES)) {
-                for (ResultSet rows = session.run(statement, statement::executeQuery); rows.next();) {
-                    tables.put(rows.getString(1), rows.getBoolean(2));
-                }
-            }
-            locks = tables;
+            locks = session.listRows(TABLES).stream()
+                    .collect(Collectors.toMap(row -> row.get(0), row -> Boolean.valueOf(row.get(1))));
         }
         return locks;
     }

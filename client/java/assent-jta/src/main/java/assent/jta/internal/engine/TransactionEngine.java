@@ -8,13 +8,9 @@ import assent.jta.internal.Framework;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.EscapeLog;
 import assent.jta.internal.cluster.Nesting;
-import assent.jta.internal.cluster.Reporter;
 import assent.jta.internal.cluster.Resource;
-import jakarta.transaction.HeuristicMixedException;
-import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.NotSupportedException;
-import jakarta.transaction.RollbackException;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import jakarta.transaction.SystemException;
@@ -46,39 +42,48 @@ import javax.transaction.xa.XAException;
 import org.apache.geronimo.transaction.manager.TransactionImpl;
 import org.apache.geronimo.transaction.manager.TransactionManagerImpl;
 
-/** Not part of the API. The implementation of {@code AssentJta}: the threads' transactions, the resources and the timers. */
+/** Not part of the API. The state of {@code AssentJta}: the threads' transactions, the resources and the timers. */
 public abstract class TransactionEngine
         implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
     /** Geronimo's clock advances once a second, so its own timeout must come well after ours. */
     private static final long GERONIMO_SLACK_MS = 60_000;
+    /** Reports sent together share the cluster's log writes. The leader waits ten times as long for one. */
+    private static final long GATHER_NS = TimeUnit.MILLISECONDS.toNanos(50);
+    private static final int REPORT_THREADS = 16;
+    private static final int REPORTS_MAX = 10_000;
     /** The policy for work that misses a write of its transaction. */
     public volatile boolean allowsUnseenWrites;
     public volatile boolean refusesUnseenWrites;
+    /** Explains why the code that is running must not use assent, or returns null. */
+    public volatile Supplier<String> callerCheck = () -> null;
+    /** The application has a step, so joined requests may do without a nested transaction. */
+    public volatile boolean hasSteps;
 
-    private final AssentClient client;
-    private final Duration defaultTimeout;
-    private final TransactionManagerImpl geronimo;
-    private final Recovery recovery;
-    private final EscapeLog escapeLog = new EscapeLog();
-    private final ThreadLocal<Duration> threadTimeout = new ThreadLocal<>();
+    public final EscapeLog escapeLog = new EscapeLog();
+    /** Each says whether a cache keeps rows that it evicts only when it learns of a commit. */
+    public final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
+    /** The joined request that this thread serves, even while its transaction is suspended. */
+    public final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
+    /** Each is called once in each new transaction, and must not throw. */
+    public final Set<Consumer<TransactionEngine>> beginListeners = new CopyOnWriteArraySet<>();
+    public final AssentClient client;
+    public final Duration defaultTimeout;
+    protected final TransactionManagerImpl geronimo;
+    public final Recovery recovery;
+    public final Statistics statistics = new Statistics();
+    public volatile Framework framework = Framework.NONE;
+    public volatile Diagnostics diagnostics = Diagnostics.NONE;
+    /** It leaves the databases to the application's own transaction managers; see {@link LocalDecision}. */
+    public volatile boolean isLocal;
     private final Map<String, Resource> resources = new ConcurrentHashMap<>();
     private final List<Runnable> closers = new CopyOnWriteArrayList<>();
     private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1, JtaSupport.daemons("timeout"));
     private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, JtaSupport.daemons("recovery"),
             new ThreadPoolExecutor.DiscardPolicy());
-    private final Reporter reporter = new Reporter();
-    /** The joined request that this thread serves, even while its transaction is suspended. */
-    private final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
-    private final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
-    private final Statistics statistics = new Statistics();
+    private final ScheduledThreadPoolExecutor reporter =
+            new ScheduledThreadPoolExecutor(REPORT_THREADS, JtaSupport.daemons("report"), new ThreadPoolExecutor.DiscardPolicy());
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
-    private final Set<Consumer<TransactionEngine>> beginListeners = new CopyOnWriteArraySet<>();
-    private volatile Framework framework = Framework.NONE;
-    private volatile Diagnostics diagnostics = Diagnostics.NONE;
-    private volatile Supplier<String> callerCheck = () -> null;
-    private volatile boolean hasSteps;
-    private volatile boolean isLocal;
 
     protected TransactionEngine(AssentClient client, Duration defaultTimeout, Duration recoveryInterval) {
         if (defaultTimeout.toMillis() <= 0 || recoveryInterval.toMillis() <= 0) {
@@ -93,44 +98,10 @@ public abstract class TransactionEngine
             throw new IllegalStateException(e);
         }
         timers.setRemoveOnCancelPolicy(true);
+        reporter.setKeepAliveTime(1, TimeUnit.MINUTES);
+        reporter.allowCoreThreadTimeOut(true);
         recoverer.scheduleWithFixedDelay(() -> resources.values().forEach(recovery::recover),
                 recoveryInterval.toMillis(), recoveryInterval.toMillis(), TimeUnit.MILLISECONDS);
-    }
-
-    public void setTransactionIsolation(int level) {
-        if (!Pool.isIsolationLevel(level)) {
-            throw new IllegalArgumentException("there is no isolation level " + level);
-        }
-        requireTransaction().setIsolation(level);
-    }
-
-    public void setJoinedIsolation(int level) {
-        GlobalTransaction transaction = activeTransaction();
-        if (transaction != null && transaction.completion.isNested() && !Objects.equals(transaction.isolation(), level)) {
-            try {
-                setTransactionIsolation(level);
-            } catch (IllegalStateException e) {
-                transaction.markForRollback(e);
-                throw e;
-            }
-        }
-    }
-
-    public boolean isJoined() {
-        GlobalTransaction transaction = activeTransaction();
-        return transaction != null && transaction.completion.isNested();
-    }
-
-    public void setFramework(Framework framework) {
-        this.framework = framework;
-    }
-
-    public Framework framework() {
-        return framework;
-    }
-
-    public EscapeLog escapeLog() {
-        return escapeLog;
     }
 
     public boolean isStrict() {
@@ -144,7 +115,8 @@ public abstract class TransactionEngine
 
     /** Whether {@code begun} has ended or been suspended without a rollback or a successor. */
     public boolean hasLeft(Transaction begun) {
-        return getStatus() == Status.STATUS_NO_TRANSACTION && begun instanceof GlobalTransaction ours && !ours.isRolledBack();
+        return (currentTransaction() == null || currentTransaction().getStatus() == Status.STATUS_NO_TRANSACTION)
+                && begun instanceof GlobalTransaction ours && !ours.rolledBack;
     }
 
     /**
@@ -154,11 +126,7 @@ public abstract class TransactionEngine
     public void reclaim(Transaction begun) throws SystemException {
         if (begun instanceof GlobalTransaction ours && ours.isActive() && isActive() && currentTransaction() != ours) {
             rollback();
-            try {
-                resume(ours);
-            } catch (InvalidTransactionException e) {
-                throw (SystemException) new SystemException("cannot resume " + ours).initCause(e);
-            }
+            swap(ours);
             ours.markForRollback(new AssentException("CONFLICT", "a transaction that has begun within this one has not ended, as "
                     + "after getTransaction() without commit() or rollback()", null));
         }
@@ -177,57 +145,20 @@ public abstract class TransactionEngine
         return transaction != null && transaction.isDoomed() ? transaction.refuseWork(consequence).getMessage() : null;
     }
 
-    /** This exception is why the thread's transaction has been marked for rollback without a cause. */
-    public void noteFirstFailure(Throwable cause) {
-        requireTransaction().firstFailure = cause;
-    }
-
     /** Whether the thread's transaction forbids a write that it does not cover. */
     public boolean refusesOutsideWrites() {
         Completion completion = requireTransaction().completion;
-        return isStrict() || completion.step() != null || completion.isNested() && completion.nesting().defers;
-    }
-
-    /** It is called once in each new transaction, and must not throw. */
-    public void addBeginListener(Consumer<TransactionEngine> listener) {
-        beginListeners.add(listener);
+        return isStrict() || completion.step != null || completion.nested && completion.nesting.defers;
     }
 
     /** Whether the thread's transaction is that of a joined request, a step or the guard. */
     public boolean isLibraryTransaction() {
-        return isJoined() || isInStep() || isActive() && activeTransaction().isOfGuard;
+        return isInStep() || isActive() && (activeTransaction().completion.nested || activeTransaction().isOfGuard);
     }
 
     /** An estimate for the thread's transaction. */
     public boolean hasChangedRows() {
         return requireTransaction().listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
-    }
-
-    /** Like {@link #hasChangedRows}, but a step, or a request that may change data, also counts. */
-    public boolean hasEffects() {
-        return requireTransaction().hasCalledOthers || hasChangedRows();
-    }
-
-    /** Each says whether a cache keeps rows that it evicts only when it learns of a commit. */
-    public List<BooleanSupplier> caches() {
-        return caches;
-    }
-
-    public Diagnostics diagnostics() {
-        return diagnostics;
-    }
-
-    public void setDiagnostics(Diagnostics chosen) {
-        diagnostics = chosen;
-    }
-
-    /** Null when the thread's joined request has ended. */
-    public void setRequest(GlobalTransaction request) {
-        requests.set(request);
-    }
-
-    public GlobalTransaction findRequest() {
-        return requests.get();
     }
 
     /** The thread's joined request, if {@code transaction}, which may be null, is neither that nor one of its steps. */
@@ -240,12 +171,12 @@ public abstract class TransactionEngine
     /** Whether the thread's transaction is the local one of a step or of its callback. */
     public boolean isInStep() {
         GlobalTransaction transaction = activeTransaction();
-        return transaction != null && transaction.completion.step() != null;
+        return transaction != null && transaction.completion.step != null;
     }
 
     /** Throws if the method of a step is running, but not as a step. */
     public void checkCaller() {
-        LocalStep step = isActive() ? activeTransaction().completion.step() : null;
+        LocalStep step = isActive() ? activeTransaction().completion.step : null;
         String reason = step != null && step.caller() == null ? null : callerCheck.get(); // nothing compensates a callback
         if (reason != null) {
             AssentException refusal = new AssentException("UNSUPPORTED", reason, null);
@@ -256,7 +187,7 @@ public abstract class TransactionEngine
 
     /** A write has been committed outside the thread's transaction, so a rollback is flagged. */
     public void noteOutsideWrite(String reason) {
-        requireTransaction().completion.children().recordOutsideWrite(reason);
+        requireTransaction().completion.children.outsideWrite = reason;
     }
 
     /**
@@ -273,21 +204,22 @@ public abstract class TransactionEngine
     /** Sends the remaining reports for up to five seconds, then closes all pools. */
     @Override
     public void close() {
-        if (!timers.isShutdown() && statistics().active.sum() > 0) {
+        if (!timers.isShutdown() && statistics.active.sum() > 0) {
             JtaSupport.LOG.log(System.Logger.Level.WARNING, "The transaction manager closes with {0} open transactions. {1}",
-                    statistics().active.sum(), GlobalTransaction.LEAK);
+                    statistics.active.sum(), GlobalTransaction.LEAK);
         }
         resources.values().forEach(Resource::close);
         recoverer.shutdown();
         timers.shutdownNow();
-        reporter.close();
+        reporter.shutdown();
+        try {
+            reporter.awaitTermination(5, TimeUnit.SECONDS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+        reporter.shutdownNow();
         closers.forEach(Runnable::run);
         closers.clear();
-    }
-
-    @Override
-    public void begin() throws NotSupportedException, SystemException {
-        begin(Objects.requireNonNullElse(threadTimeout.get(), defaultTimeout), null);
     }
 
     /** {@code nesting} is null unless it is the transaction of a joined request. */
@@ -303,108 +235,27 @@ public abstract class TransactionEngine
         beginListeners.forEach(listener -> listener.accept(this));
     }
 
-    @Override
-    public void commit()
-            throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
+    /** Gives the thread this transaction, or none. Returns the one that it had, or null. */
+    public Transaction swap(Transaction next) {
         try {
-            requireTransaction().commit();
-        } finally {
-            geronimo.suspend();
+            Transaction earlier = suspend();
+            if (next != null) {
+                resume(next);
+            }
+            return earlier;
+        } catch (SystemException | InvalidTransactionException e) {
+            throw new IllegalStateException(e.getMessage(), e);
         }
-    }
-
-    @Override
-    public void rollback() throws SystemException {
-        try {
-            requireTransaction().rollback();
-        } finally {
-            geronimo.suspend();
-        }
-    }
-
-    @Override
-    public void setRollbackOnly() {
-        geronimo.setRollbackOnly();
-    }
-
-    @Override
-    public boolean getRollbackOnly() {
-        return requireTransaction().delegate.getRollbackOnly();
-    }
-
-    @Override
-    public int getStatus() {
-        GlobalTransaction transaction = currentTransaction();
-        return transaction == null ? Status.STATUS_NO_TRANSACTION : transaction.getStatus();
-    }
-
-    @Override
-    public int getTransactionStatus() {
-        return getStatus();
-    }
-
-    @Override
-    public Transaction getTransaction() {
-        return currentTransaction();
-    }
-
-    @Override
-    public String getTransactionKey() {
-        GlobalTransaction transaction = currentTransaction();
-        return transaction == null ? null : transaction.completion.xid();
-    }
-
-    @Override
-    public void setTransactionTimeout(int seconds) throws SystemException {
-        if (seconds < 0) {
-            throw new SystemException("the timeout must not be negative");
-        }
-        threadTimeout.set(seconds == 0 ? null : Duration.ofSeconds(seconds));
-    }
-
-    @Override
-    public Transaction suspend() throws SystemException {
-        GlobalTransaction transaction = currentTransaction();
-        geronimo.suspend();
-        diagnostics.noteSuspension(transaction);
-        return transaction;
-    }
-
-    @Override
-    public void resume(Transaction transaction) throws InvalidTransactionException, SystemException {
-        geronimo.resume(transaction instanceof GlobalTransaction ours ? ours.delegate : transaction);
-        diagnostics.noteResumption(transaction);
     }
 
     /** Runs the work outside the thread's transaction. */
     public <T> T runSuspended(OwnSql.Work<T> work) throws SQLException {
+        Transaction suspended = swap(null);
         try {
-            Transaction suspended = suspend();
-            try {
-                return work.run();
-            } finally {
-                if (suspended != null) {
-                    resume(suspended);
-                }
-            }
-        } catch (SystemException | InvalidTransactionException e) {
-            throw new IllegalStateException(e);
+            return work.run();
+        } finally {
+            swap(suspended);
         }
-    }
-
-    @Override
-    public void putResource(Object key, Object value) {
-        requireTransaction().delegate.putResource(key, value);
-    }
-
-    @Override
-    public Object getResource(Object key) {
-        return requireTransaction().delegate.getResource(Objects.requireNonNull(key, "key"));
-    }
-
-    @Override
-    public void registerInterposedSynchronization(Synchronization synchronization) {
-        geronimo.registerInterposedSynchronization(requireTransaction().withTrueStatus(synchronization));
     }
 
     /** A flush within the commit is repeated after each later synchronization of the application. */
@@ -419,7 +270,7 @@ public abstract class TransactionEngine
         registerInterposedSynchronization(new Synchronization() {
             @Override
             public void beforeCompletion() {
-                if (!getRollbackOnly()) {
+                if (!getRollbackOnly()) { // JTA goes on after a failed flush
                     check.run();
                 }
             }
@@ -435,32 +286,23 @@ public abstract class TransactionEngine
         return delegate == null ? null : (GlobalTransaction) delegate.getResource(GlobalTransaction.class);
     }
 
-    /** Its {@code close()} gives the thread its earlier transaction back. */
-    public interface Association extends AutoCloseable {
-        @Override
-        void close() throws SystemException;
-    }
-
-    /** For the commit of a suspended transaction, whose {@code beforeCompletion()} callbacks must run within it. */
-    public Association associate(GlobalTransaction transaction) throws SystemException {
+    /**
+     * For the commit of a suspended transaction, whose {@code beforeCompletion()} callbacks must run within it. The result gives
+     * the thread its earlier transaction back.
+     */
+    Runnable associate(GlobalTransaction transaction) {
         if (currentTransaction() == transaction || !transaction.isActive()) {
             return () -> { };
         }
         Transaction earlier = activeTransaction();
-        suspend();
-        resumeIfFree(transaction);
-        return () -> {
-            geronimo.suspend();
-            resumeIfFree(earlier);
-        };
+        swapIfFree(transaction);
+        return () -> swapIfFree(earlier);
     }
 
-    private void resumeIfFree(Transaction transaction) throws SystemException {
+    private void swapIfFree(Transaction transaction) {
         try {
-            if (transaction != null) {
-                resume(transaction);
-            }
-        } catch (InvalidTransactionException e) {
+            swap(transaction);
+        } catch (IllegalStateException e) {
             JtaSupport.LOG.log(System.Logger.Level.DEBUG, "Another thread has " + transaction, e);
         }
     }
@@ -474,48 +316,15 @@ public abstract class TransactionEngine
     /** The transaction in which a step or a request of this thread takes part, or null. */
     public GlobalTransaction callingTransaction() {
         GlobalTransaction transaction = activeTransaction();
-        if (transaction != null && transaction.completion.step() != null) {
-            return transaction.completion.step().caller();
+        if (transaction != null && transaction.completion.step != null) {
+            return transaction.completion.step.caller();
         }
         return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod()) ? transaction : null;
-    }
-
-    public void setCallerCheck(Supplier<String> check) {
-        callerCheck = check;
-    }
-
-    public void noteSteps() {
-        hasSteps = true;
-    }
-
-    /** Leaves the databases to the application's own transaction managers; see {@link LocalDecision}. */
-    public void setLocal() {
-        isLocal = true;
-    }
-
-    public boolean isLocal() {
-        return isLocal;
     }
 
     /** Whether the application has steps, and no resource that could be prepared. */
     public boolean hasOnlySteps() {
         return hasSteps && resources.values().stream().allMatch(Resource::seemsUnregistered);
-    }
-
-    public AssentClient client() {
-        return client;
-    }
-
-    public Duration defaultTimeout() {
-        return defaultTimeout;
-    }
-
-    public Recovery recovery() {
-        return recovery;
-    }
-
-    public Statistics statistics() {
-        return statistics;
     }
 
     /** Calls {@code observer} for each pool that exists or is created later. */
@@ -548,8 +357,11 @@ public abstract class TransactionEngine
         return timers.schedule(task, delay.toMillis(), TimeUnit.MILLISECONDS);
     }
 
+    /** For a request that no thread waits for. It may fail or be dropped: the cluster and recovery do without it. */
     public void sendLater(Runnable report) {
-        reporter.add(report);
+        if (reporter.getQueue().size() < REPORTS_MAX) {
+            reporter.schedule(report, GATHER_NS - Math.floorMod(System.nanoTime(), GATHER_NS), TimeUnit.NANOSECONDS);
+        }
     }
 
     public static SystemException systemError(String message, Exception cause) {

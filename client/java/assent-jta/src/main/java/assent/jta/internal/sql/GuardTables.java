@@ -1,9 +1,9 @@
 package assent.jta.internal.sql;
 
+import assent.client.internal.Queries;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
@@ -12,8 +12,8 @@ import java.util.concurrent.TimeUnit;
 /** Finds the table in which the branches of one pool write their guard rows. */
 final class GuardTables {
     private static final String GUARD_TABLE = "assent_branch";
-    private static final String FIND_GUARD_SCHEMA = "select nspname, has_schema_privilege(who, n.oid, 'usage') "
-            + "and has_table_privilege(who, c.oid, 'insert') from coalesce(nullif(?, 'none')::name, session_user) who, "
+    private static final String FIND_GUARD_SCHEMA = "select nspname, (has_schema_privilege(who, n.oid, 'usage') "
+            + "and has_table_privilege(who, c.oid, 'insert'))::text from coalesce(nullif(?, 'none')::name, session_user) who, "
             + "unnest(?::text[]) with ordinality path (name, position) "
             + "join pg_catalog.pg_namespace n on nspname = name join pg_catalog.pg_class c on relnamespace = n.oid "
             + "and relname = '" + GUARD_TABLE + "' order by position limit 1";
@@ -57,12 +57,8 @@ final class GuardTables {
 
     /** A refused insert would abort the branch. The leader accepts only names that need no quotes. */
     private static String findOnPostgresql(ServerSession session, Connection connection, String writer) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(FIND_GUARD_SCHEMA)) {
-            statement.setString(1, writer);
-            statement.setArray(2, session.initialSchemas());
-            ResultSet row = statement.executeQuery();
-            return row.next() && row.getBoolean(2) && row.getString(1).matches("[a-z_][a-z0-9_]{0,48}")
-                    ? RoleCheck.quote(row.getString(1)) + "." + GUARD_TABLE : null;
-        }
+        List<String> row = Queries.findRow(connection, FIND_GUARD_SCHEMA, writer, session.initialSchemas());
+        return row != null && Boolean.parseBoolean(row.get(1)) && row.get(0).matches("[a-z_][a-z0-9_]{0,48}")
+                ? RoleCheck.quote(row.get(0)) + "." + GUARD_TABLE : null;
     }
 }

@@ -1,14 +1,12 @@
 package assent.jta.internal.sql;
 
+import assent.client.internal.Queries;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Resource;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 
@@ -38,11 +36,11 @@ final class IdentityCheck {
         Finding finding = compare(connection, catalog, identity);
         if (finding == Finding.UNKNOWN && !warned.getAndSet(true)) {
             JtaSupport.LOG.log(Level.WARNING, "Cannot verify that the pool {0} leads to the registered database. Grant its user "
-                    + "SELECT on {1}.{2}", resource.name(), ServerSession.quoteMysql(catalog), TABLE);
+                    + "SELECT on {1}.{2}", resource.name, ServerSession.quoteMysql(catalog), TABLE);
         }
         if (finding == Finding.DIFFERENT && !isOnServer(connection, identity)) {
             resource.forgetRegistration(); // an operator may correct it
-            throw new SQLException("this connection is to another database than the one that is registered as " + resource.name()
+            throw new SQLException("this connection is to another database than the one that is registered as " + resource.name
                     + ", so the cluster could not finish a branch: " + ServerSession.quoteMysql(catalog) + "." + TABLE
                     + " does not have the identity " + identity + ". Correct the URL or the registration", "42000");
         }
@@ -51,15 +49,9 @@ final class IdentityCheck {
 
     /** An XA branch belongs to the server, so the connection may have begun in another of its databases. */
     private static boolean isOnServer(Connection connection, String identity) throws SQLException {
-        List<String> catalogs = new ArrayList<>();
-        try (Statement statement = connection.createStatement(); ResultSet rows = statement.executeQuery(
-                "select table_schema from information_schema.tables where table_name = '" + TABLE + "'")) {
-            while (rows.next()) {
-                catalogs.add(rows.getString(1));
-            }
-        }
-        for (String catalog : catalogs) {
-            if (compare(connection, catalog, identity) == Finding.SAME) {
+        for (List<String> row : Queries.listRows(connection,
+                "select table_schema from information_schema.tables where table_name = ?", TABLE)) {
+            if (compare(connection, row.get(0), identity) == Finding.SAME) {
                 return true;
             }
         }
@@ -67,9 +59,9 @@ final class IdentityCheck {
     }
 
     private static Finding compare(Connection connection, String catalog, String identity) throws SQLException {
-        try (Statement statement = connection.createStatement(); ResultSet row = statement.executeQuery(
-                "select identity from " + ServerSession.quoteMysql(catalog) + "." + TABLE + " where id = 1")) {
-            return row.next() && identity.equals(row.getString(1)) ? Finding.SAME : Finding.DIFFERENT;
+        try {
+            String sql = "select identity from " + ServerSession.quoteMysql(catalog) + "." + TABLE + " where id = 1";
+            return List.of(identity).equals(Queries.findRow(connection, sql)) ? Finding.SAME : Finding.DIFFERENT;
         } catch (SQLException e) {
             return switch (e.getErrorCode()) {
                 case NO_SUCH_TABLE -> Finding.DIFFERENT;

@@ -1,9 +1,7 @@
 package assent.jta.internal.sql;
 
 import assent.jta.internal.SqlText;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.regex.Pattern;
 
 /**
@@ -133,11 +131,8 @@ public final class Savepoints {
         return " where xid = '" + xid + "' and branch = '" + name + "'";
     }
 
-    /** The last column, or 0 if there is no row. */
+    /** The last column, or 0 if there is no row or value. */
     private long queryNumber(String sql) throws SQLException {
-        try (Statement statement = session.driver.createStatement()) {
-            ResultSet row = session.run(statement, () -> statement.executeQuery(sql));
-            return row.next() ? row.getLong(row.getMetaData().getColumnCount()) : 0;
-        }
+        return session.listRows(sql).stream().findFirst().map(row -> row.get(row.size() - 1)).map(Long::valueOf).orElse(0L);
     }
 }

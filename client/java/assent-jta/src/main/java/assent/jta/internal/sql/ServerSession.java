@@ -1,5 +1,6 @@
 package assent.jta.internal.sql;
 
+import assent.client.internal.Queries;
 import assent.client.internal.Replays;
 import assent.client.internal.RollbackWarnings;
 import assent.jta.internal.JtaSupport;
@@ -10,9 +11,11 @@ import java.lang.reflect.Method;
 import java.net.Socket;
 import java.sql.Array;
 import java.sql.Connection;
+import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
@@ -66,12 +69,9 @@ public class ServerSession {
             driver.getCatalog(); // pgjdbc remembers it, and could not ask in a transaction that has failed
         } else if (isMysql()) {
             Replays.check(driver.getMetaData().getURL());
-            try (Statement statement = driver.createStatement();
-                    ResultSet row = statement.executeQuery("select database(), connection_id()")) {
-                row.next();
-                catalog = row.getString(1);
-                connectionId = row.getLong(2);
-            }
+            List<String> row = Queries.findRow(driver, "select database(), connection_id()");
+            catalog = row.get(0);
+            connectionId = Long.parseLong(row.get(1));
         }
     }
 
@@ -189,7 +189,8 @@ public class ServerSession {
             }
             return execution.run();
         } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
-            discard(e);
+            broken = true;
+            Queries.discard(driver, e);
             throw e;
         } finally {
             running = null;
@@ -199,6 +200,12 @@ public class ServerSession {
     public void execute(String sql) throws SQLException {
         try (Statement statement = driver.createStatement()) {
             run(statement, () -> statement.execute(sql));
+        }
+    }
+
+    public List<List<String>> listRows(String sql, Object... values) throws SQLException {
+        try (PreparedStatement statement = driver.prepareStatement(sql)) {
+            return run(statement, () -> Queries.listRows(statement, values));
         }
     }
 
@@ -216,15 +223,6 @@ public class ServerSession {
             }
         } catch (ReflectiveOperationException e) { // another driver
             execute(sql);
-        }
-    }
-
-    private void discard(Throwable cause) {
-        broken = true;
-        try {
-            driver.abort(Runnable::run);
-        } catch (SQLException | RuntimeException e) {
-            cause.addSuppressed(e);
         }
     }
 

@@ -1,13 +1,13 @@
 package assent.jta.internal.sql;
 
+import assent.client.internal.Queries;
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.function.UnaryOperator;
 
 /** Not part of the API. Lets PostgreSQL, MariaDB or MySQL say whether a statement writes, as a query does through a function. */
-public final class ServerWrites {
+public record ServerWrites(Connection connection, boolean isPostgresql) {
     public static final String READ_ONLY_TRANSACTION = "25006";
     private static final String ACTIVE_TRANSACTION = "25001";
     private static final String POSTGRESQL_COUNT = "select 0, (pg_current_xact_id_if_assigned() is not null)::int";
@@ -16,18 +16,10 @@ public final class ServerWrites {
             + "'Com_replace', 'Com_replace_select', 'Com_load', 'Com_update', 'Com_update_multi', 'Com_delete', "
             + "'Com_delete_multi')";
 
-    private final Connection connection;
-    private final boolean isPostgresql;
-
     /** A call to the driver that runs a statement. */
     @FunctionalInterface
     public interface Execution {
         Object run() throws Throwable;
-    }
-
-    private ServerWrites(Connection connection, boolean isPostgresql) {
-        this.connection = connection;
-        this.isPostgresql = isPostgresql;
     }
 
     /** Null for any other database. */
@@ -40,13 +32,8 @@ public final class ServerWrites {
 
     /** The session's total. PostgreSQL only says whether the transaction has written, by 1 or 0. */
     public long count() throws SQLException {
-        long sum = 0;
-        try (Statement statement = connection.createStatement()) {
-            for (ResultSet rows = statement.executeQuery(isPostgresql ? POSTGRESQL_COUNT : MYSQL_COUNT); rows.next();) {
-                sum += rows.getLong(2);
-            }
-        }
-        return sum;
+        return Queries.listRows(connection, isPostgresql ? POSTGRESQL_COUNT : MYSQL_COUNT).stream()
+                .mapToLong(row -> Long.parseLong(row.get(1))).sum();
     }
 
     /** In auto-commit mode, before {@link #runReadOnly}. False if the application has begun a transaction in SQL. */
@@ -73,10 +60,6 @@ public final class ServerWrites {
         } catch (SQLException e) {
             throw READ_ONLY_TRANSACTION.equals(e.getSQLState()) ? refusal.apply(e) : e;
         }
-    }
-
-    boolean isPostgresql() {
-        return isPostgresql;
     }
 
     /** The application may have begun one in SQL. The driver then refuses this call, which needs no round trip. */

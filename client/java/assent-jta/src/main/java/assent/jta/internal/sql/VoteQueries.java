@@ -1,5 +1,6 @@
 package assent.jta.internal.sql;
 
+import assent.client.internal.Queries;
 import assent.jta.internal.JtaSupport;
 import assent.jta.internal.cluster.Resource;
 import java.lang.System.Logger.Level;
@@ -58,10 +59,11 @@ public final class VoteQueries {
 
     /** The queries and results of one branch. */
     public final class Ballot {
+        /** The payload from which the leader learns how a branch ended that its database no longer knows. */
+        public final Map<String, String> evidence = new HashMap<>();
         private final ServerSession session;
         private final Connection connection;
         private final Fence fence;
-        private final Map<String, String> evidence = new HashMap<>();
         private String role;
         private String database;
         private boolean votedAsAt;
@@ -78,7 +80,7 @@ public final class VoteQueries {
                 if (!needsEvidence) {
                     runVote(statement);
                 } else if (readVote(statement) == Vote.WROTE && evidence.isEmpty()) { // only to foreign tables
-                    assignTransactionId();
+                    session.listRows(NEW_ID).forEach(row -> evidence.put("transaction", row.get(0)));
                 }
             }
         }
@@ -88,9 +90,7 @@ public final class VoteQueries {
             String table = guard && !metRefusal ? guardTables.find(session, connection, role) : null;
             if (table != null) {
                 try (PreparedStatement statement = prepareVote(GUARDED_VOTE.formatted(table) + VOTE)) {
-                    statement.setString(1, xid);
-                    statement.setString(2, name);
-                    Vote vote = readVote(statement);
+                    Vote vote = readVote(Queries.bind(statement, xid, name));
                     if (evidence.containsKey("transaction")) {
                         evidence.put("guard", GuardTables.nameForLeader(session, table));
                     }
@@ -110,19 +110,11 @@ public final class VoteQueries {
             }
         }
 
-        private void assignTransactionId() throws SQLException {
-            try (PreparedStatement statement = session.driver.prepareStatement(NEW_ID)) {
-                for (ResultSet row = session.run(statement, statement::executeQuery); row.next();) {
-                    evidence.put("transaction", row.getString(1));
-                }
-            }
-        }
-
         private void undoGuardedVote() {
             try {
                 session.execute("rollback to savepoint assent_vote");
             } catch (SQLException | RuntimeException e) { // pgjdbc's autosave may have done it; otherwise the vote fails
-                JtaSupport.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+                JtaSupport.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name, e);
             }
         }
 
@@ -141,11 +133,9 @@ public final class VoteQueries {
             if (table == null) {
                 return;
             }
-            try (PreparedStatement statement = connection.prepareStatement(
-                    "insert into " + table + " (xid, branch, state, token) values (?, ?, 1, 0)")) {
-                statement.setString(1, xid);
-                statement.setString(2, name);
-                statement.executeUpdate();
+            try {
+                Queries.change(connection, "insert into " + table + " (xid, branch, state, token) values (?, ?, 1, 0)", xid,
+                        name);
                 evidence.put("guard", GuardTables.nameForLeader(session, table));
             } catch (SQLException e) {
                 if (session.isPostgresql() || !NO_GUARD_TABLE.contains(e.getErrorCode())) {
@@ -154,14 +144,9 @@ public final class VoteQueries {
                 }
                 guardTables.recordAbsence();
                 if (!hasWarned.getAndSet(true)) {
-                    JtaSupport.LOG.log(Level.WARNING, NO_GUARD_ROWS, resource.name());
+                    JtaSupport.LOG.log(Level.WARNING, NO_GUARD_ROWS, resource.name);
                 }
             }
-        }
-
-        /** The payload from which the leader learns how a branch ended that its database no longer knows. */
-        public Map<String, String> evidence() {
-            return evidence;
         }
 
         /** PostgreSQL: whether the application has made it a branch in AT mode. */
@@ -178,7 +163,7 @@ public final class VoteQueries {
                 session.run(statement, statement::execute);
             } catch (SQLException e) {
                 throw !fence.detectLoss(e) ? e : new SQLException("the application has ended the local transaction at "
-                        + resource.name(), Fence.INVALID_TERMINATION, e);
+                        + resource.name, Fence.INVALID_TERMINATION, e);
             }
             ResultSet row = Fence.findRows(statement);
             row.next();

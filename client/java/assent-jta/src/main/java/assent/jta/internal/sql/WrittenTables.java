@@ -46,7 +46,7 @@ public final class WrittenTables {
     /** A service that has not registered its database cannot know the name that others use, so a table has two checksums. */
     public static List<String> listChecksums(Resource resource, ServerSession session, String table) throws SQLException {
         String database = (session.isPostgresql() ? "postgresql:" : "mysql:") + session.driver.getCatalog();
-        return Stream.of(resource.name(), database).map(name -> {
+        return Stream.of(resource.name, database).map(name -> {
             CRC32 crc = new CRC32();
             crc.update((name + "/" + table.toLowerCase(Locale.ROOT)).getBytes(StandardCharsets.UTF_8));
             return HexFormat.of().toHexDigits((int) crc.getValue());
@@ -61,7 +61,7 @@ public final class WrittenTables {
         statements.forEach(sql -> names.addAll(Jdbc.listWords(sql)));
         for (String table : isWhole ? Set.<String>of() : names) {
             if (isHidden(hidden, resource, session, table)) {
-                return "the table " + table + " of " + resource.name();
+                return "the table " + table + " of " + resource.name;
             }
         }
         if (session.isMysql() && (isWhole || isHidden(hidden, resource, session, SOME))) {
@@ -81,6 +81,6 @@ public final class WrittenTables {
     }
 
     public static String describeDatabase(Resource resource, String cause) {
-        return "the database " + resource.name() + " (it counts as one table, because " + cause + ")";
+        return "the database " + resource.name + " (it counts as one table, because " + cause + ")";
     }
 }

@@ -1,5 +1,6 @@
 package assent.spring.diagnostics.jpa;
 
+import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.DoubtPolicy;
 import assent.spring.internal.jpa.DirtyValues;
@@ -81,19 +82,10 @@ public final class ClearedEntities implements TransactionSynchronization {
 
     /** For the library, which imitates the end of a method's own transaction. */
     public static void forget(Object session) {
-        ClearedEntities watch = findRegistered(session);
+        ClearedEntities watch = Synchronizations.find(ClearedEntities.class, each -> each.session == session);
         if (watch != null) {
             watch.loaded.clear();
         }
-    }
-
-    private static ClearedEntities findRegistered(Object session) {
-        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (each instanceof ClearedEntities watch && watch.session == session) {
-                return watch;
-            }
-        }
-        return null;
     }
 
     /** Null unless the thread has a transaction that may write. */
@@ -104,12 +96,8 @@ public final class ClearedEntities implements TransactionSynchronization {
                         && TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
             return null;
         }
-        ClearedEntities watch = findRegistered(session);
-        if (watch == null) {
-            watch = new ClearedEntities(doubts, session);
-            TransactionSynchronizationManager.registerSynchronization(watch);
-        }
-        return watch;
+        return Synchronizations.obtain(ClearedEntities.class, each -> each.session == session,
+                () -> new ClearedEntities(doubts, session));
     }
 
     private void noteLoad(Object entity) {

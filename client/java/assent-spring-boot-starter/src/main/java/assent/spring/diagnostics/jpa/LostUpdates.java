@@ -1,6 +1,7 @@
 package assent.spring.diagnostics.jpa;
 
 import assent.client.internal.OwnSql;
+import assent.client.internal.Queries;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.DoubtPolicy;
@@ -12,7 +13,6 @@ import assent.spring.internal.jpa.EntityManagers;
 import assent.spring.internal.jpa.StoredRows;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -150,12 +150,7 @@ public final class LostUpdates {
         String table = persister.getQuerySpaces()[0].toString().replaceAll(".*\\.|[\"`]", "");
         Connection connection = session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection();
         try {
-            views.put(persister, OwnSql.GUARD.run(() -> {
-                try (PreparedStatement query = connection.prepareStatement(FIND_VIEW)) {
-                    query.setString(1, table);
-                    return query.execute() && query.getResultSet().next();
-                }
-            }));
+            views.put(persister, OwnSql.GUARD.run(() -> Queries.findRow(connection, FIND_VIEW, table)) != null);
         } catch (SQLException e) {
             throw new JDBCException("cannot tell whether " + table + " is a view", e);
         }

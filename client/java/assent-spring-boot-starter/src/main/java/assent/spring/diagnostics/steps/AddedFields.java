@@ -1,5 +1,6 @@
 package assent.spring.diagnostics.steps;
 
+import assent.jta.diagnostics.Doubt;
 import assent.spring.steps.StepJson;
 import assent.spring.steps.StepMethod;
 import com.fasterxml.jackson.databind.JsonMappingException;
@@ -42,17 +43,17 @@ final class AddedFields {
     }
 
     /** Call it before a callback, with the values that it is to get. {@code result} is null if it gets none. */
-    static void check(Doubts doubts, StepJson json, StepMethod step, Object[] values, JsonNode arguments, JsonNode result) {
+    static void check(Doubt doubt, StepJson json, StepMethod step, Object[] values, JsonNode arguments, JsonNode result) {
         for (int i = 0; i < step.parameterKeys.size(); i++) {
             String key = step.parameterKeys.get(i);
-            checkValue(doubts, json, step, "argument " + key, step.parameterTypes.get(i), values[i], arguments.get(key));
+            checkValue(doubt, json, step, "argument " + key, step.parameterTypes.get(i), values[i], arguments.get(key));
         }
         if (result != null) {
-            checkValue(doubts, json, step, "result", step.resultType, values[step.parameterKeys.size()], result.get("value"));
+            checkValue(doubt, json, step, "result", step.resultType, values[step.parameterKeys.size()], result.get("value"));
         }
     }
 
-    private static void checkValue(Doubts doubts, StepJson json, StepMethod step, String what, Type type, Object value,
+    private static void checkValue(Doubt doubt, StepJson json, StepMethod step, String what, Type type, Object value,
             JsonNode stored) {
         List<String> fields;
         try {
@@ -63,7 +64,7 @@ final class AddedFields {
                     ? List.of(String.valueOf(failure.getPath().get(failure.getPath().size() - 1).getFieldName())) : List.of();
         }
         if (!fields.isEmpty()) {
-            doubts.reportEarly(step, "the stored " + what + " of the step " + step.name + " lacks "
+            doubt.reportEarly("the stored " + what + " of the step " + step.name + " lacks "
                     + "the field " + String.join(", ", fields) + ", so a callback gets its initial value, such as 0 or null. "
                     + "Unless that suits the calls of the earlier release, check the rows of their transactions");
         }

@@ -2,6 +2,7 @@ package assent.spring.diagnostics.steps;
 
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.Changes;
+import assent.jta.diagnostics.Doubt;
 import assent.jta.diagnostics.JtaChecks;
 import assent.jta.diagnostics.TransactionFacts;
 import assent.spring.diagnostics.jpa.BoundSessions;
@@ -18,7 +19,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 /** Finds the entities and collections of a caller that keep their old values after a step or its confirm. It needs Hibernate. */
 final class CallerEntities implements TransactionSynchronization {
     final List<Object> sessions;
-    final Doubts.Call doubt;
+    final Doubt doubt;
     /** The kinds of entities that the step has changed through Hibernate. {@link EntityChecks} compares their ids. */
     final Set<String> changedEntities = new HashSet<>();
     private final TransactionFacts caller;
@@ -27,7 +28,7 @@ final class CallerEntities implements TransactionSynchronization {
     private long writtenTables;
 
     /** Call it in the caller's transaction. A confirm probably changes the step's tables again. */
-    CallerEntities(JtaChecks checks, Doubts.Call doubt, boolean confirms) {
+    CallerEntities(JtaChecks checks, Doubt doubt, boolean confirms) {
         this.sessions = EntityManagers.listSessions().stream().filter(each -> !Sessions.isEmpty(each)).toList();
         this.doubt = doubt;
         this.caller = checks.facts();

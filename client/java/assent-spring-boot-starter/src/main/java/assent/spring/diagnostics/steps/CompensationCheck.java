@@ -4,6 +4,7 @@ import assent.client.Call;
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.Changes;
+import assent.jta.diagnostics.Doubt;
 import assent.spring.steps.StepMethod;
 import java.sql.Connection;
 import java.util.OptionalInt;
@@ -75,31 +76,31 @@ final class CompensationCheck {
     }
 
     /** Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. */
-    static long prepareCallback(Target step, Call call, Doubts.Call doubt) {
-        boolean needsToken = doubt.compensates() || step.method.cancel.takesResult();
+    static long prepareCallback(Target step, Call call, Doubt doubt) {
+        boolean needsToken = doubt.compensates || step.method.cancel.takesResult();
         long token = !needsToken ? 0 : run(step, jdbc -> jdbc.queryForList( // a plain query would take a snapshot
                 "select token from assent_branch where xid = ? and branch = ? for update", Long.class, call.xid(), call.branch())
                 .stream().findFirst().orElse(0L)); // the connection's character set may lack a character of the xid
-        token = doubt.compensates() || token == HAS_ONLY_READ ? token : 0;
-        doubt.setExpectsChange(convertToBits(step, token) > IS_KNOWN);
+        token = doubt.compensates || token == HAS_ONLY_READ ? token : 0;
+        doubt.expectsChange = convertToBits(step, token) > IS_KNOWN;
         return token;
     }
 
     /** Call it after the last statement of a callback whose step has committed. */
-    static void checkCallback(Target step, Call call, long stored, Changes changes, Doubts.Call doubt) {
+    static void checkCallback(Target step, Call call, long stored, Changes changes, Doubt doubt) {
         long token = convertToBits(step, stored);
         if (stored % (1 << FIELD_BITS) == 0) {
             compareRows(stored, changes, doubt);
         }
         if (changes.written() == 0 && changes.missedRows()) {
-            doubt.setExpectsChange(false); // one finding is enough
+            doubt.expectsChange = false; // one finding is enough
             doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
         } else if (changes.written() != 0 && changes.written() != Changes.ALL) {
             if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0
                     && !hasTrigger(step, token)) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
-            } else if (token == HAS_ONLY_READ && !doubt.compensates()) {
+            } else if (token == HAS_ONLY_READ && !doubt.compensates) {
                 doubt.warnOfEmptyTry();
             } else if (token == HAS_ONLY_READ && changes.modified() != 0) {
                 doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS, "it has only read, but its compensation changes rows. If the "
@@ -115,7 +116,7 @@ final class CompensationCheck {
     }
 
     /** A compensation may update one row several times, and replace the rows that it deletes. */
-    private static void compareRows(long token, Changes changes, Doubts.Call doubt) {
+    private static void compareRows(long token, Changes changes, Doubt doubt) {
         changes.tables().forEach((table, rows) -> {
             long inserted = countFields(token, Changes.computeChecksum(table) << 1);
             long written = inserted + countFields(token, Changes.computeChecksum(table) << 1 | 1);
@@ -129,7 +130,7 @@ final class CompensationCheck {
     }
 
     /** Inserted rows may be meant to stay, as those of an audit log are. A trigger may undo the others. */
-    private static void checkOmissions(Target step, long token, Changes changes, Doubts.Call doubt) {
+    private static void checkOmissions(Target step, long token, Changes changes, Doubt doubt) {
         OptionalInt omitted = listFields(token).filter(field -> (field & 1) != 0 && countFields(token, field - 1) == 0)
                 .map(field -> field >> 1)
                 .filter(checksum -> !changes.mayHaveWritten(word -> Changes.computeChecksum(word) == checksum)).findFirst();

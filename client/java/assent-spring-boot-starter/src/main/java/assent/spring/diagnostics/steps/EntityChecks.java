@@ -2,6 +2,7 @@ package assent.spring.diagnostics.steps;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.diagnostics.Doubt;
 import assent.jta.diagnostics.JtaChecks;
 import assent.spring.internal.jpa.StepEntities;
 import assent.spring.internal.jpa.StoredRows;
@@ -27,8 +28,8 @@ final class EntityChecks {
     private final AssentJta jta;
 
     /** The fields of the entities in the result that a callback has got, and the entities that it has written. */
-    record GivenResult(List<StepEntities.Value> values, Doubts.Call doubt, Set<Object> written) {
-        GivenResult(Object result, Doubts.Call doubt) {
+    record GivenResult(List<StepEntities.Value> values, Doubt doubt, Set<Object> written) {
+        GivenResult(Object result, Doubt doubt) {
             this(StepEntities.listValues(new Object[] {StepEntities.unwrap(result)}, 0), doubt,
                     Collections.newSetFromMap(new IdentityHashMap<>()));
         }
@@ -120,12 +121,12 @@ final class EntityChecks {
         }
         List<String> names = List.of(persister.getPropertyNames());
         for (StepEntities.Value value : returned.findValues(event.getEntity().getClass(), event.getId())) {
-            int index = names.indexOf(value.field().getName());
+            int index = names.indexOf(value.field.getName());
             if (index >= 0 && persister.getPropertyUpdateability()[index]
                     && persister.getPropertyTypes()[index] instanceof BasicType<?> type
                     && value.hasContentsOf(event.getEntity()) && !type.isSame(event.getOldState()[index], event.getState()[index])
                     && StoredRows.isComparable(type, event.getOldState()[index], event.getState()[index])) {
-                checks.reportListedDoubt(DoubtfulWork.LOCKS, "the caller of a step sets " + value.field()
+                checks.reportListedDoubt(DoubtfulWork.LOCKS, "the caller of a step sets " + value.field
                         + " back to its value in that step's result, and so overwrites a later change. Load the entity by its "
                         + "id instead");
             }
@@ -140,15 +141,15 @@ final class EntityChecks {
         }
         List<String> names = List.of(persister.getPropertyNames());
         for (StepEntities.Value value : given.values()) {
-            int index = value.entity().getClass() == event.getEntity().getClass() ? names.indexOf(value.field().getName()) : -1;
-            if (index >= 0 && persister.getPropertyUpdateability()[index] && StoredRows.isChanged(event, value.field().getName())
+            int index = value.entity.getClass() == event.getEntity().getClass() ? names.indexOf(value.field.getName()) : -1;
+            if (index >= 0 && persister.getPropertyUpdateability()[index] && StoredRows.isChanged(event, value.field.getName())
                     && persister.getPropertyTypes()[index] instanceof BasicType<?> type
                     && StoredRows.isComparable(type, event.getOldState()[index], value.before())
                     && !type.isSame(event.getOldState()[index], value.before())
-                    && Objects.equals(event.getState()[index], ReflectionUtils.getField(value.field(), value.entity()))
-                    && event.getId().equals(factory.getPersistenceUnitUtil().getIdentifier(value.entity()))) {
+                    && Objects.equals(event.getState()[index], ReflectionUtils.getField(value.field, value.entity))
+                    && event.getId().equals(factory.getPersistenceUnitUtil().getIdentifier(value.entity))) {
                 given.doubt().doubtCommit("its callback saves the entity of its result, and so overwrites a later change of "
-                        + persister.getEntityName() + "." + value.field().getName() + ". Load the entity by its id");
+                        + persister.getEntityName() + "." + value.field.getName() + ". Load the entity by its id");
             }
         }
     }

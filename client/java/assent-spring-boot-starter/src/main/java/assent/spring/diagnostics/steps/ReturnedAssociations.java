@@ -1,5 +1,6 @@
 package assent.spring.diagnostics.steps;
 
+import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.JtaChecks;
 import assent.spring.diagnostics.jpa.Sessions;
@@ -22,7 +23,6 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -42,7 +42,7 @@ public final class ReturnedAssociations {
     public ReturnedAssociations(List<Value> result, ListableBeanFactory beans) {
         this.beans = beans;
         Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
-        result.forEach(value -> seen.add(value.entity()));
+        result.forEach(value -> seen.add(value.entity));
         result.forEach(value -> follow(value, seen));
         for (int i = 0; i < fields.size(); i++) { // it grows
             follow(fields.get(i), seen);
@@ -50,13 +50,13 @@ public final class ReturnedAssociations {
     }
 
     private void follow(Value value, Set<Object> seen) {
-        Object target = ReflectionUtils.getField(value.field(), value.entity());
+        Object target = ReflectionUtils.getField(value.field, value.entity);
         boolean isCollection = (target instanceof Collection || target instanceof Map)
                 && target.getClass().getName().startsWith("org.hibernate.");
         if ((isCollection || StepEntities.isProxy(target)) && !Persistence.getPersistenceUtil().isLoaded(target)) {
             return;
         }
-        List<Object> members = isCollection ? listMembers(value.field(), value.entity()) : Collections.singletonList(target);
+        List<Object> members = isCollection ? listMembers(value.field, value.entity) : Collections.singletonList(target);
         if (isCollection) {
             collections.add(new Members(value, members));
         }
@@ -72,18 +72,18 @@ public final class ReturnedAssociations {
     public Field findLostChange() {
         for (Members collection : collections) {
             Value owner = collection.owner;
-            List<Object> current = listMembers(owner.field(), owner.entity());
+            List<Object> current = listMembers(owner.field, owner.entity);
             // An entity's equals() may read a lazy association.
             boolean isSame = Arrays.equals(current.toArray(), collection.before.toArray(), (one, other) -> one == other ? 0 : 1);
             if (!isSame && isLost(collection, current)) {
-                return owner.field();
+                return owner.field;
             }
         }
-        return fields.stream().filter(value -> value.isLost(beans)).map(Value::field).findFirst().orElse(null);
+        return fields.stream().filter(value -> value.isLost(beans)).map(value -> value.field).findFirst().orElse(null);
     }
 
     private boolean isLost(Members collection, List<Object> current) {
-        Object entity = collection.owner.entity();
+        Object entity = collection.owner.entity;
         EntityManagerFactory unit = StepEntities.findUnit(entity, beans).orElse(null);
         Map<List<Object>, Long> before = unit == null ? null : countMembers(collection.before, unit);
         if (before == null || before.equals(countMembers(current, unit))) {
@@ -92,7 +92,7 @@ public final class ReturnedAssociations {
         SharedEntityManagerCreator.createSharedEntityManager(unit).flush(); // the caller may have saved an element itself
         Object stored = StepEntities.findStored(entity, beans);
         return stored != null && stored.getClass() == entity.getClass()
-                && before.equals(countMembers(listMembers(collection.owner.field(), stored), unit));
+                && before.equals(countMembers(listMembers(collection.owner.field, stored), unit));
     }
 
     /** By their ids, or else by their contents. */
@@ -134,20 +134,17 @@ public final class ReturnedAssociations {
             return;
         }
         ReturnedAssociations associations = new ReturnedAssociations(values, beans);
-        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-            @Override
-            public void beforeCommit(boolean readOnly) {
-                values.stream().filter(value -> !readOnly && !value.hasContentsOf(value.entity())
-                        && value.hasContentsOf(StepEntities.findStored(value.entity(), beans))).findFirst().ifPresent(value ->
-                        checks.reportListedDoubt(DoubtfulWork.CACHES, "the caller of the step " + step + " has changed the "
-                                + "contents of " + value.field() + " in its result. That entity is detached, so the change is "
-                                + "lost. Load the entity by its id"));
-                Field lost = readOnly ? null : associations.findLostChange();
-                if (lost != null) {
-                    checks.doubts.doubtCommit(DoubtfulWork.CACHES, "the caller of the step " + step + " has changed " + lost
-                            + " through its result. That entity is detached, so the change is lost. Load the entity by its id, "
-                            + "or save it");
-                }
+        Synchronizations.runBeforeCommit(readOnly -> {
+            values.stream().filter(value -> !readOnly && !value.hasContentsOf(value.entity)
+                    && value.hasContentsOf(StepEntities.findStored(value.entity, beans))).findFirst().ifPresent(value ->
+                    checks.reportListedDoubt(DoubtfulWork.CACHES, "the caller of the step " + step + " has changed the "
+                            + "contents of " + value.field + " in its result. That entity is detached, so the change is "
+                            + "lost. Load the entity by its id"));
+            Field lost = readOnly ? null : associations.findLostChange();
+            if (lost != null) {
+                checks.doubts.doubtCommit(DoubtfulWork.CACHES, "the caller of the step " + step + " has changed " + lost
+                        + " through its result. That entity is detached, so the change is lost. Load the entity by its id, "
+                        + "or save it");
             }
         });
     }

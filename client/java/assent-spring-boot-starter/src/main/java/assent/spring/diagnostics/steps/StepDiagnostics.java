@@ -1,12 +1,15 @@
 package assent.spring.diagnostics.steps;
 
 import assent.client.Call;
+import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.Changes;
+import assent.jta.diagnostics.Doubt;
+import assent.jta.diagnostics.DoubtPolicy;
+import assent.jta.diagnostics.SentRequests;
 import assent.jta.internal.engine.StepTransactions;
 import assent.spring.diagnostics.MethodChecks;
 import assent.spring.diagnostics.web.CallbackRequests;
-import assent.spring.diagnostics.web.SentRequests;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.steps.StepContext;
@@ -24,7 +27,6 @@ import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.core.env.Environment;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.function.SingletonSupplier;
@@ -35,7 +37,7 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
 
     private final MethodChecks checks;
     private final ListableBeanFactory beans;
-    private final Doubts doubts;
+    private final List<String> reviewed;
     private final SingletonSupplier<StepTransactions> keys;
     private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
 
@@ -44,7 +46,7 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
         this.beans = beans;
         this.keys = SingletonSupplier.of(() -> new StepTransactions(checks.jta,
                 AssentProperties.bind(beans.getBean(Environment.class)).propagation().key()));
-        this.doubts = new Doubts(checks, reviewed, () -> beans.getBeanNamesForType(StepContext.class).length > 0);
+        this.reviewed = reviewed;
     }
 
     @Override
@@ -58,7 +60,7 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
     public void checkCopy(StepMethod step, String what, Object value, Object copy) {
         String loss = Losses.find(value, copy);
         if (loss != null) {
-            doubts.reportEarly(step, "the " + what + " of the step " + step.name + " loses " + loss);
+            createDoubt(step).reportEarly( "the " + what + " of the step " + step.name + " loses " + loss);
         }
     }
 
@@ -70,8 +72,9 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
 
     @Override
     public Run openStep(StepMethod step, DataSource source, String branch) {
-        if (branch == null && step.confirm != null) {
-            doubts.warnOfMissingConfirm(step);
+        if (branch == null && step.confirm != null && !createDoubt(step).isReviewed) {
+            checks.doubts.report(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.BY_PEDANTIC, "the TCC step " + step.name
+                    + " runs without a transaction, so nothing calls its confirm. Call it within @Transactional");
         }
         return new StepRun(new CompensationCheck.Target(step, source), branch);
     }
@@ -80,7 +83,9 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
     public Run openCallback(StepMethod step, DataSource source, Call call, JsonNode payload, JsonNode result, StepJson json) {
         checks.noteArrival();
         if (payload.path("confirms").asBoolean(step.confirm != null) != (step.confirm != null)) {
-            doubts.warnOfKind(step);
+            createDoubt(step).reportEarly("the step " + step.name + " has changed between @SagaStep and @TccStep since an "
+                    + "unfinished call, whose callback may now undo other work. Check that transaction's rows, and give such a "
+                    + "step a new name");
         }
         if (HAS_WEB) {
             CallbackRequests.watchReads(() -> checks.doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a callback of the step "
@@ -97,11 +102,15 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
         return replaced;
     }
 
+    private Doubt createDoubt(StepMethod step) {
+        return new Doubt(checks, step.listNames(), reviewed);
+    }
+
     private final class StepRun implements Run {
         private final CompensationCheck.Target step;
         /** Null without a caller. */
         private final String branch;
-        private final Doubts.Call doubt;
+        private final Doubt doubt;
         private final CallerEntities caller;
         private final SentRequests requests;
         private String owner;
@@ -111,7 +120,10 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
         StepRun(CompensationCheck.Target step, String branch) {
             this.step = step;
             this.branch = branch;
-            this.doubt = doubts.openStep(step.method(), branch != null);
+            this.doubt = createDoubt(step.method());
+            doubt.losesSchema = branch != null && !BootClasses.hasBean(beans, StepContext.class);
+            doubt.expectsChange = branch != null && !step.method().alwaysCompensates && !step.method().cancel.takesResult()
+                    && !doubt.isReviewed;
             this.caller = branch != null && BootClasses.HAS_HIBERNATE
                     ? new CallerEntities(checks, doubt, step.method().confirm != null) : null;
             this.requests = branch == null ? null : new SentRequests();
@@ -127,25 +139,21 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
 
         @Override
         public void end(Object result) {
-            doubt.noteResult(result);
+            doubt.hasReturnedValue =
+                    result != null && !result.getClass().getName().equals("org.springframework.http.ResponseEntity");
             if (branch == null) {
                 return;
             }
-            if (doubt.expectsChange() || step.method().cancel.takesResult() && !step.method().alwaysCompensates) {
+            if (doubt.expectsChange || step.method().cancel.takesResult() && !step.method().alwaysCompensates) {
                 checks.inspectChanges(changes -> {
-                    if (!checks.facts().listBranches().get(0).mayHaveChangedSchema()) {
+                    if (!checks.facts().listBranches().get(0).session.mayHaveChangedSchema()) {
                         CompensationCheck.recordStep(step, owner, branch, changes);
                     }
                 });
             }
             checkListeners(doubt::warn);
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                /** A listener may have added another. The checks of {@code assent.strict=all} are fixed. */
-                @Override
-                public void beforeCommit(boolean readOnly) {
-                    checkListeners(doubt::doubtCommit);
-                }
-            });
+            // A listener may have added another. The checks of assent.strict=all are fixed.
+            Synchronizations.runBeforeCommit(readOnly -> checkListeners(doubt::doubtCommit));
             if (caller != null) {
                 owners = ReturnedAssociations.findOwners(result);
                 caller.checkStep(checks);
@@ -201,22 +209,23 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
         @Override
         public void begin(String xid, Object[] arguments, boolean hasStepCommitted) {
             StepMethod method = step.method();
-            Doubts.Call doubt = doubts.openCallback(method, call.op().equals("cancel"));
+            Doubt doubt = createDoubt(method);
+            doubt.compensates = call.op().equals("cancel");
             checks.facts().doubt = doubt;
             long token = hasStepCommitted ? CompensationCheck.prepareCallback(step, call, doubt) : 0;
-            boolean takesResult = (doubt.compensates() ? method.cancel : method.confirm).takesResult();
+            boolean takesResult = (doubt.compensates ? method.cancel : method.confirm).takesResult();
             if (takesResult && BootClasses.HAS_HIBERNATE) {
                 checks.jta.putResource(EntityChecks.GivenResult.class,
                         new EntityChecks.GivenResult(arguments[method.parameterKeys.size()], doubt));
             }
             ReplacedValues replaced = watchValues(call.branch());
-            AddedFields.check(doubts, json, method, arguments, payload.path("arguments"),
+            AddedFields.check(doubt, json, method, arguments, payload.path("arguments"),
                     takesResult && hasStepCommitted ? result : null);
             Map<String, String> records = new HashMap<>();
             result.path("replaced").properties().forEach(record -> records.put(record.getKey(), record.getValue().asText()));
             comparison = !hasStepCommitted ? null : changes -> {
                 CompensationCheck.checkCallback(step, call, token, changes, doubt);
-                if (doubt.compensates()) {
+                if (doubt.compensates) {
                     replaced.checkCompensation(records, changes.countModified(), doubt::doubtCommit);
                 } else {
                     replaced.checkConfirm(records, doubt::doubtCommit);

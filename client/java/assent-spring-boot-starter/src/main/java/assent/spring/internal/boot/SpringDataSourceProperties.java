@@ -1,6 +1,7 @@
 package assent.spring.internal.boot;
 
 import assent.spring.internal.BootClasses;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
@@ -50,13 +51,10 @@ record SpringDataSourceProperties(String url, String username, String password, 
         Map<String, String> setters = new HashMap<>();
         xa.properties.forEach((name, value) -> setters.put(
                 Pattern.compile("-(.)").matcher(name).replaceAll(dash -> dash.group(1).toUpperCase(Locale.ROOT)), value));
-        BootClasses.Login login = BootClasses.findConnectionDetails(beans);
-        if (login == null && !isConfigured(beans)) {
-            login = new BootClasses.Login(EmbeddedDatabaseConnection.get(loader).getUrl(UUID.randomUUID().toString()), "sa", "");
-        } else if (login == null) {
-            login = new BootClasses.Login(url, username, password);
-        }
-        return new AssentProperties.Database(login.url(), login.username(), login.password(), connections, false,
+        List<String> login = BootClasses.hasConnectionDetails(beans) ? BootClasses.readConnectionDetails(beans)
+                : isConfigured(beans) ? Arrays.asList(url, username, password)
+                : Arrays.asList(EmbeddedDatabaseConnection.get(loader).getUrl(UUID.randomUUID().toString()), "sa", "");
+        return new AssentProperties.Database(login.get(0), login.get(1), login.get(2), connections, false,
                 xa.dataSourceClassName, setters);
     }
 

@@ -135,7 +135,7 @@ final class JoinedSessions {
             if (entry.getStatus() == Status.DELETED || !entry.isExistsInDatabase()) {
                 return;
             } else if (hasChangedAssociation(each.getKey(), entry)) {
-                jta.diagnostics().report(Diagnostics.Finding.CHANGED_ASSOCIATION, entry.getEntityName());
+                jta.diagnostics.report(Diagnostics.Finding.CHANGED_ASSOCIATION, entry.getEntityName());
                 return;
             } else if (entry.getLoadedState() != null) {
                 found.add(new Detached(session, each.getKey(), entry.getPersister(), entry.getId(), entry.getLoadedState()));

@@ -15,11 +15,9 @@ import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionImplementor;
-import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.vendor.HibernateJpaDialect;
 import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * The sessions of open-in-view whose entities were changed before a transaction began. Such changes may be meant only for
@@ -32,14 +30,8 @@ public record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Obj
         implements TransactionSynchronization {
     /** Call it before the transaction begins, because the question would make a session join. Null if there are none. */
     public static ChangedSessions find() {
-        List<EntityManagerHolder> holders = new ArrayList<>();
-        TransactionSynchronizationManager.getResourceMap().forEach((key, resource) -> {
-            if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
-                    && key instanceof EntityManagerFactoryInfo unit && EntityManagers.isJta(unit)
-                    && isChanged(holder, Session::isDirty)) {
-                holders.add(holder);
-            }
-        });
+        List<EntityManagerHolder> holders = EntityManagers.findJtaHolders().values().stream()
+                .filter(holder -> !holder.isSynchronizedWithTransaction() && isChanged(holder, Session::isDirty)).toList();
         return holders.isEmpty() ? null : new ChangedSessions(holders, readStates(holders));
     }
 

@@ -29,13 +29,22 @@ public final class EntityManagers {
      * @param excluded the ones that are left to Spring, or null
      */
     public static void joinBound(ChangedSessions excluded) {
-        Map.copyOf(TransactionSynchronizationManager.getResourceMap()).forEach((key, resource) -> {
-            if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
-                    && key instanceof EntityManagerFactory factory
-                    && (excluded == null || !excluded.holders().contains(holder))) {
-                join(factory);
+        findJtaHolders().forEach((factory, holder) -> {
+            if (!holder.isSynchronizedWithTransaction() && (excluded == null || !excluded.holders().contains(holder))) {
+                EntityManagerFactoryUtils.getTransactionalEntityManager((EntityManagerFactory) factory);
             }
         });
+    }
+
+    /** The thread's entity managers of JTA units, by their factories. */
+    static Map<Object, EntityManagerHolder> findJtaHolders() {
+        Map<Object, EntityManagerHolder> holders = new HashMap<>();
+        TransactionSynchronizationManager.getResourceMap().forEach((key, resource) -> {
+            if (resource instanceof EntityManagerHolder holder && key instanceof EntityManagerFactoryInfo unit && isJta(unit)) {
+                holders.put(key, holder);
+            }
+        });
+        return holders;
     }
 
     /** Unbinds and returns the entity managers that Spring would not suspend with the transaction, as that of open-in-view. */

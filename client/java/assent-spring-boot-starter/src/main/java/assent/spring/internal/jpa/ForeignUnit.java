@@ -2,6 +2,7 @@ package assent.spring.internal.jpa;
 
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardBegin;
+import assent.client.internal.Synchronizations;
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.engine.Diagnostics;
@@ -12,10 +13,10 @@ import java.sql.SQLException;
 import java.util.List;
 import java.util.concurrent.Callable;
 import javax.sql.DataSource;
+import org.springframework.core.Ordered;
 import org.springframework.jdbc.datasource.ConnectionHandle;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.orm.jpa.EntityManagerFactoryUtils;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
@@ -54,19 +55,11 @@ public final class ForeignUnit extends DelegatingDataSource {
     /** The guard has begun a transaction on the units' pool. Returns what must precede its commit. */
     public static Runnable enlist(List<ForeignUnit> units, DataSource source, Connection connection) {
         AssentJta jta = units.get(0).jta;
-        Transaction enclosing = call(jta::suspend);
+        Transaction enclosing = jta.swap(null);
         Runnable restoreViews = enclosing == null ? () -> { } : Views.find().hide();
-        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-            @Override
-            public int getOrder() {
-                return HIGHEST_PRECEDENCE;
-            }
-
-            @Override
-            public void afterCompletion(int status) {
-                restoreViews.run();
-                call(() -> resumeEnclosing(jta, enclosing));
-            }
+        Synchronizations.runAfterCompletion(Ordered.HIGHEST_PRECEDENCE, status -> {
+            restoreViews.run();
+            call(() -> resumeEnclosing(jta, enclosing));
         });
         GuardBegin.run(() -> call(() -> {
             jta.begin();
@@ -81,7 +74,7 @@ public final class ForeignUnit extends DelegatingDataSource {
         }
         return () -> call(() -> {
             if (jta.hasChangedRows()) {
-                jta.diagnostics().report(Diagnostics.Finding.FOREIGN_EFFECT, null);
+                jta.diagnostics.report(Diagnostics.Finding.FOREIGN_EFFECT, null);
             }
             jta.commit();
             return null;
@@ -94,9 +87,7 @@ public final class ForeignUnit extends DelegatingDataSource {
                 jta.rollback();
             }
         } finally {
-            if (enclosing != null) {
-                jta.resume(enclosing);
-            }
+            jta.swap(enclosing);
         }
         return null;
     }

@@ -3,19 +3,18 @@ package assent.spring.internal.jpa;
 import assent.client.internal.DataSourceAlias;
 import assent.jta.AssentJta;
 import assent.jta.OpenManagers;
+import assent.jta.internal.Jdbc;
 import assent.jta.internal.engine.Diagnostics;
 import assent.spring.internal.Routes;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.ref.Reference;
 import java.lang.ref.ReferenceQueue;
 import java.lang.ref.WeakReference;
-import java.lang.reflect.Proxy;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.Hibernate;
@@ -30,9 +29,7 @@ import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.MergeContext;
 import org.hibernate.event.spi.MergeEvent;
 import org.hibernate.event.spi.MergeEventListener;
-import org.hibernate.event.spi.PersistContext;
 import org.hibernate.event.spi.PersistEvent;
-import org.hibernate.event.spi.PersistEventListener;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
@@ -41,7 +38,7 @@ import org.springframework.orm.jpa.EntityManagerFactoryInfo;
  * Under JTA, Hibernate asks a routing data source for each statement, and so writes an entity to the database that is chosen
  * at the flush. This refuses to write it to another one than that of its origin. It is loaded only if Hibernate is present.
  */
-public final class RoutedEntities implements PersistEventListener, MergeEventListener {
+public final class RoutedEntities implements MergeEventListener {
     /** Hibernate 7 lacks these events. */
     private static final Set<String> SAVES = Set.of("save", "update", "save-update");
 
@@ -108,37 +105,27 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
     }
 
     /** Hibernate accepts only one listener of a class for an event, and all proxies have the same. */
+    @SuppressWarnings("unchecked")
     private <T> void prepareEvent(EventType<T> type, boolean releasesConnection, EventListenerRegistry events) {
         boolean isSave = SAVES.contains(type.eventName());
-        if (isSave || releasesConnection) {
-            events.getEventListenerGroup(type).prependListener(createListener(type, event -> {
-                EventSource session = ((AbstractEvent) event).getSession();
+        if (isSave || releasesConnection || type == EventType.PERSIST) {
+            events.getEventListenerGroup(type).prependListener((T) Jdbc.createCallback(type.baseListenerInterface(), event -> {
                 if (releasesConnection) {
-                    session.getJdbcCoordinator().afterStatementExecution();
+                    ((AbstractEvent) event).getSession().getJdbcCoordinator().afterStatementExecution();
                 }
-                if (isSave) {
+                if (event instanceof PersistEvent persist) {
+                    noteNewEntity(persist.getSession(), persist.getObject());
+                } else if (isSave) {
                     Object entity = new BeanWrapperImpl(event).getPropertyValue("object");
                     DataSource earlier = entity == null ? null : origins.get(new Identity(entity, null));
-                    noteNewEntity(session, entity);
+                    noteNewEntity(((AbstractEvent) event).getSession(), entity);
                     if (earlier != null && !type.eventName().equals("save") && earlier != origins.get(new Identity(entity, null))
-                            && jta.diagnostics() != Diagnostics.NONE && !Routes.isReplica(jta, earlier)) {
-                        jta.diagnostics().report(Diagnostics.Finding.ROUTED_UPDATE, entity.getClass().getName());
+                            && jta.diagnostics != Diagnostics.NONE && !Routes.isReplica(jta, earlier)) {
+                        jta.diagnostics.report(Diagnostics.Finding.ROUTED_UPDATE, entity.getClass().getName());
                     }
                 }
             }));
         }
-    }
-
-    @SuppressWarnings("unchecked")
-    private static <T> T createListener(EventType<T> type, Consumer<Object> handler) {
-        Class<?> listener = type.baseListenerInterface();
-        return (T) Proxy.newProxyInstance(listener.getClassLoader(), new Class<?>[] {listener}, (self, method, args) -> {
-            if (method.getDeclaringClass() == Object.class) {
-                return method.invoke(handler, args);
-            }
-            handler.accept(args[0]);
-            return null;
-        });
     }
 
     private void listen(EventListenerRegistry events) {
@@ -149,7 +136,6 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
         for (EventType<?> type : EventType.values()) {
             prepareEvent(type, releasing.contains(type), events);
         }
-        events.getEventListenerGroup(EventType.PERSIST).prependListener(this);
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> recordOrigin(event.getEntity()));
         events.getEventListenerGroup(EventType.MERGE).appendListener(this);
         events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> checkTarget(event.getEntity()));
@@ -170,11 +156,6 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
         }
     }
 
-    @Override
-    public void onPersist(PersistEvent event) {
-        noteNewEntity(event.getSession(), event.getObject());
-    }
-
     /** It has made a copy of a new entity, without loading or persisting that. */
     @Override
     public void onMerge(MergeEvent event) {
@@ -187,11 +168,6 @@ public final class RoutedEntities implements PersistEventListener, MergeEventLis
     @Override
     public void onMerge(MergeEvent event, MergeContext copied) {
         onMerge(event);
-    }
-
-    @Override
-    public void onPersist(PersistEvent event, PersistContext visited) {
-        onPersist(event);
     }
 
     private void recordOrigin(Object entity) {

@@ -1,5 +1,6 @@
 package assent.spring.internal.jpa;
 
+import assent.client.internal.Synchronizations;
 import assent.jta.AssentJta;
 import assent.spring.internal.Comparison;
 import jakarta.persistence.Entity;
@@ -24,7 +25,6 @@ import org.hibernate.Hibernate;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -36,8 +36,8 @@ public final class StepEntities {
 
     /** What a field held before the method ran, and a copy of its contents. */
     public static final class Value {
-        private final Object entity;
-        private final Field field;
+        public final Object entity;
+        public final Field field;
         private Object before;
         private Object contents;
 
@@ -64,17 +64,9 @@ public final class StepEntities {
             return before;
         }
 
-        public Object entity() {
-            return entity;
-        }
-
         /** Whether the field has changed, and its row has not. */
         public boolean isLost(ListableBeanFactory beans) {
             return !isIn(entity) && isIn(findStored(entity, beans));
-        }
-
-        public Field field() {
-            return field;
         }
 
         boolean isIn(Object other) {
@@ -152,12 +144,9 @@ public final class StepEntities {
                 }
                 Returned.find(jta).addValues(values, beans);
             }
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void beforeCommit(boolean readOnly) {
-                    if (!readOnly) {
-                        requireSaved(values, "the caller of the step " + step, "got from that step", beans);
-                    }
+            Synchronizations.runBeforeCommit(readOnly -> {
+                if (!readOnly) {
+                    requireSaved(values, "the caller of the step " + step, "got from that step", beans);
                 }
             });
         }

@@ -2,13 +2,11 @@ package assent.spring.internal.jpa;
 
 import assent.spring.internal.BootClasses;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.hibernate.FlushMode;
 import org.hibernate.Session;
 import org.hibernate.engine.spi.SessionImplementor;
-import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -19,14 +17,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 public record Views(Map<Object, EntityManagerHolder> holders) {
     /** Call it when Spring has unbound the transaction's own entity managers. */
     public static Views find() {
-        Map<Object, EntityManagerHolder> holders = new HashMap<>();
-        TransactionSynchronizationManager.getResourceMap().forEach((key, resource) -> {
-            if (resource instanceof EntityManagerHolder holder && key instanceof EntityManagerFactoryInfo unit
-                    && EntityManagers.isJta(unit)) {
-                holders.put(key, holder);
-            }
-        });
-        return new Views(holders);
+        return new Views(EntityManagers.findJtaHolders());
     }
 
     /** Keeps them out of the thread's next scope, and returns what restores them. */

@@ -16,7 +16,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Marks a JDBC transaction when its connection commits. Spring still calls it active in {@code afterCommit()}, and lets methods
  * join it in {@code afterCompletion()}. This class is loaded only with Spring 6.1 or later.
  */
-public final class OutboxCommits implements TransactionExecutionListener {
+public record OutboxCommits(DataSourceTransactionManager manager) implements TransactionExecutionListener {
     private static final TransactionSynchronization MARK = new TransactionSynchronization() { };
     /** By connection holder, the thread's transactions. */
     private static final ThreadLocal<Map<Object, State>> STATES = ThreadLocal.withInitial(WeakHashMap::new);
@@ -24,12 +24,6 @@ public final class OutboxCommits implements TransactionExecutionListener {
     private static final class State {
         final List<Runnable> lastSteps = new ArrayList<>();
         boolean hasEnded;
-    }
-
-    private final DataSourceTransactionManager manager;
-
-    private OutboxCommits(DataSourceTransactionManager manager) {
-        this.manager = manager;
     }
 
     public static void watch(ListableBeanFactory beans) {

@@ -1,10 +1,10 @@
 package assent.spring.internal.outbox;
 
+import assent.client.internal.Synchronizations;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.jpa.EntityManagers;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
-import jakarta.transaction.Synchronization;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
@@ -54,18 +54,9 @@ public final class OutboxEntityManagers {
     }
 
     /** Runs the step between Hibernate's last flush and its commit. False if there is no such transaction. */
-    public static boolean runBeforeCommit(DataSource source, Synchronization step) {
+    public static boolean runBeforeCommit(DataSource source, Runnable step) {
         EntityManager manager = BootClasses.HAS_HIBERNATE ? find(source) : null;
-        return manager != null && Hibernate.register(manager, step);
-    }
-
-    private static final class Hibernate {
-        static boolean register(EntityManager manager, Synchronization step) {
-            if (!(manager.getTransaction() instanceof org.hibernate.Transaction transaction) || !transaction.isActive()) {
-                return false;
-            }
-            transaction.registerSynchronization(step);
-            return true;
-        }
+        return manager != null && manager.getTransaction().isActive()
+                && Synchronizations.runAfterFlush(manager.getTransaction(), step);
     }
 }

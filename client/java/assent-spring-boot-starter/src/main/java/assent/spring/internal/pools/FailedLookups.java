@@ -71,6 +71,6 @@ record FailedLookups(TransactionAttributeSource target, AssentJta jta) implement
     private boolean mayHavePendingWork() {
         return Mappers.hasSession() || BootClasses.HAS_JPA && (!BootClasses.HAS_HIBERNATE || ChangedSessions.hasChanges())
                 || jta != null && jta.isActive() && (jta.activeTransaction().hasCalledOthers
-                        || jta.activeTransaction().completion.branches().stream().anyMatch(branch -> branch.lease == null));
+                        || jta.activeTransaction().completion.branches.stream().anyMatch(branch -> branch.lease == null));
     }
 }

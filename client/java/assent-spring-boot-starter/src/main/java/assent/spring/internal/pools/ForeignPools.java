@@ -6,7 +6,6 @@ import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
 import assent.jta.internal.GuardedThread;
 import assent.spring.internal.Routes;
-import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -190,19 +189,12 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
         if (!isInJta()) {
             return;
         }
-        jta.registerInterposedSynchronization(new Synchronization() {
-            @Override
-            public void beforeCompletion() {
-                if (isNeeded.getAsBoolean() && TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(
-                        bound -> bound instanceof ConnectionHolder holder && !holder.isOpen() && !hasManager(holder)
-                                && ForeignConnection.findTarget(DataSourceUtils.getTargetConnection(holder.getConnection()))
-                                        == target)) {
-                    check.run();
-                }
-            }
-
-            @Override
-            public void afterCompletion(int status) {
+        jta.runAfterFlush(() -> {
+            if (isNeeded.getAsBoolean() && TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(
+                    bound -> bound instanceof ConnectionHolder holder && !holder.isOpen() && !hasManager(holder)
+                            && ForeignConnection.findTarget(DataSourceUtils.getTargetConnection(
+                                    holder.getConnection())) == target)) {
+                check.run();
             }
         });
     }
@@ -258,7 +250,7 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
     }
 
     boolean hasLocalManager() {
-        return jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
+        return jta != null && jta.framework instanceof SpringFramework spring && spring.hasLocalManager();
     }
 
     boolean isInScope() {
@@ -270,7 +262,7 @@ public final class ForeignPools implements BeanPostProcessor, SmartInitializingS
     }
 
     Framework framework() {
-        return isInJta() ? jta.framework() : Framework.NONE;
+        return isInJta() ? jta.framework : Framework.NONE;
     }
 
     /** Makes a JTA transaction rollback-only, and returns the cause. */

@@ -1,8 +1,9 @@
 package assent.spring.internal.pools;
 
-import assent.client.internal.Warnings;
+import assent.client.internal.Synchronizations;
+import assent.jta.internal.JtaSupport;
+import java.lang.System.Logger.Level;
 import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** What has happened within a transaction of a manager other than assent's. */
 public final class LocalScope implements TransactionSynchronization {
@@ -15,20 +16,13 @@ public final class LocalScope implements TransactionSynchronization {
 
     /** That of the thread's transaction, whose synchronization must be active. */
     public static LocalScope find() {
-        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (each instanceof LocalScope scope) {
-                return scope;
-            }
-        }
-        LocalScope scope = new LocalScope();
-        TransactionSynchronizationManager.registerSynchronization(scope);
-        return scope;
+        return Synchronizations.obtain(LocalScope.class, any -> true, LocalScope::new);
     }
 
     @Override
     public void afterCompletion(int status) {
         if (escape != null && status != STATUS_COMMITTED) {
-            Warnings.JTA.warn("A local transaction was rolled back, but {0}", escape);
+            JtaSupport.LOG.log(Level.WARNING, "A local transaction was rolled back, but {0}", escape);
         }
     }
 }

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
+import assent.jta.internal.Jdbc;
 import assent.jta.internal.WriteRule;
 import assent.jta.internal.engine.Diagnostics;
 import assent.spring.internal.Mappers;
@@ -56,7 +57,7 @@ public record SpringFramework(AssentJta jta, String localManager, boolean sideMa
     @Override
     public void noteJoinedWrite() {
         if (Mappers.clearCaches()) {
-            jta.diagnostics().report(Diagnostics.Finding.MAPPER_CACHE, null);
+            jta.diagnostics.report(Diagnostics.Finding.MAPPER_CACHE, null);
         }
     }
 
@@ -76,8 +77,10 @@ public record SpringFramework(AssentJta jta, String localManager, boolean sideMa
         LocalScope.find().escape = reason;
     }
 
+    /** Spring does not expose the phase of a transaction. */
     private boolean isInLocalTransaction() {
-        return hasLocalManager() && hasSpringTransaction() && !isAfterCommit();
+        return hasLocalManager() && hasSpringTransaction()
+                && !Jdbc.isCalledBy(Integer.MAX_VALUE, frame -> frame.getMethodName().equals("afterCommit"));
     }
 
     /** While the callbacks after a completion run, the transaction is still active, but the synchronization is not. */
@@ -112,11 +115,6 @@ public record SpringFramework(AssentJta jta, String localManager, boolean sideMa
     @Override
     public boolean isReplica(DataSource target) {
         return Routes.isReplica(jta, target);
-    }
-
-    /** Spring does not expose the phase of a transaction. */
-    private static boolean isAfterCommit() {
-        return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getMethodName().equals("afterCommit")));
     }
 
     private static boolean holds(ConnectionHolder holder, Tracked connection) {

@@ -95,7 +95,7 @@ final class JoinedChecks extends OncePerRequestFilter implements Ordered {
                 checks.doubts.doubtCommit(DoubtfulWork.FAILED_REQUESTS, reason);
             }
         } else if (facts.isChangingRequest && required.matches(request) && !transaction.hasCalledOthers
-                && transaction.completion.branches().size() == facts.listBranches().size()
+                && transaction.completion.branches.size() == facts.listBranches().size()
                 && facts.listBranches().stream().noneMatch(BranchChecks::mayHaveChangedRows)) {
             checks.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, facts.describeRequest() + " reports success, but has changed "
                     + "no row in its transaction, so its caller commits alone. Decline with an error status");

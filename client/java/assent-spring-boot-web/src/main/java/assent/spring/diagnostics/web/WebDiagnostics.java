@@ -2,6 +2,7 @@ package assent.spring.diagnostics.web;
 
 import assent.jta.AssentPropagation;
 import assent.jta.OpenManagers;
+import assent.jta.diagnostics.SentRequests;
 import assent.spring.web.HttpClientPostProcessor;
 import feign.Capability;
 import feign.Client;
@@ -21,7 +22,7 @@ public class WebDiagnostics {
     /** A request that joins is undone with its transaction. */
     private static void noteRequest(String method, String url, List<String> services) {
         if (!AssentPropagation.isSafe(method) && (services.stream().noneMatch(url::startsWith)
-                || OpenManagers.list().stream().allMatch(jta -> jta.callingTransaction() == null))) {
+                || OpenManagers.ALL.stream().allMatch(jta -> jta.callingTransaction() == null))) {
             SentRequests.noteRequest();
         }
     }

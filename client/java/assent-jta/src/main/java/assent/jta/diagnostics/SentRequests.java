@@ -1,4 +1,4 @@
-package assent.spring.diagnostics.web;
+package assent.jta.diagnostics;
 
 /** The requests of a step, a callback or an effect that take no part in its transaction, so that no rollback undoes them. */
 public final class SentRequests implements AutoCloseable {
