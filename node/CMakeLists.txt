@@ -163,10 +163,14 @@ add_library(assent_node STATIC
     api/http/http.c
     api/http/http_accept.c
     api/http/http_console.c
+    api/http/http_exchange.c
     api/http/http_judge.c
     api/http/http_metrics.c
+    api/http/http_pool.c
     api/http/http_response.c
     api/http/http_send.c
+    api/http/http_steps.c
+    api/http/http_thread.c
     api/http/integers.c
     api/http/local.c
     api/http/openapi.c
@@ -217,6 +221,7 @@ add_library(assent_node STATIC
     archive/reader.c
     archive/writer.c
     base/address.c
+    base/channel.c
     base/log.c
     base/log_fields.c
     base/log_recent.c

@@ -387,7 +387,7 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);
     throttle_init(node->throttle, node);
-    utilization_init(node->utilization, node);
+    utilization_init(node->utilization, node, http_read_busy_ns);
     orphans_init(node->orphans, node);
     relay_init(node->relay, node, outbox_message_encode);
     archive_writer_init(node->archive_writer, node);

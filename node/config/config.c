@@ -462,7 +462,7 @@ static bool load_dtm(struct config *config, char **env, struct seen *seen, char 
 enum config_answer config_load(struct config *config, int argc, char **argv, char **env, char *err,
                                size_t err_size)
 {
-    *config = (struct config){0};
+    *config = (struct config){.http_threads = CONFIG_AUTOMATIC};
     struct seen seen = {0};
     enum config_answer answer = load_flags(config, argc, argv, &seen, err, err_size);
     if (answer != CONFIG_RUN)

@@ -31,6 +31,9 @@ struct config_list {
     uint8_t serves[CONFIG_LISTENERS_MAX]; /* of listeners: bits of enum config_serves; 0: not said */
 };
 
+/* The value of an option that was not given, where 0 has a meaning of its own. */
+#define CONFIG_AUTOMATIC UINT64_MAX
+
 /* Built once in main.c, then const.  Strings are owned by the struct; NULL: not given. */
 struct config {
     char *config, *name, *data, *cluster, *cluster_name, *raft_listen, *raft_advertise;
@@ -75,6 +78,7 @@ struct config {
     uint64_t seata_undo_days;
     bool dtm_environment;
     uint64_t dtm_retry_interval_s, dtm_retry_cap_s, dtm_timeout_to_fail_s, dtm_request_timeout_s;
+    uint64_t http_threads; /* or CONFIG_AUTOMATIC */
     uint64_t http_connections, http_idle_s, http_read_s, http_body_mb, rpc_connections, rpc_inflight;
     uint64_t client_requests_per_s, client_connections, client_body_mb;
     struct config_list client_exempt;

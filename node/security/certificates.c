@@ -133,11 +133,12 @@ static const struct tls_identity *first_to_expire(const struct identities *of)
 
 static void adopt(struct certificates *all, const struct identities *made)
 {
+    tls_sessions_set_identity(all->sessions, made->doors);
     identities_drop(&all->now);
     all->now = *made;
     all->expired = false;
     all->said[0] = 0;
-    tls_sessions_set_identity(all->sessions, made->doors);
+    node_wake(all->node); /* HTTP looks for a new identity in each turn */
     if (made->links != NULL && all->node->log != NULL)
         raftlog_set_tls(all->node->log, made->links);
     log_write(&all->node->logger, LOG_INFO, "http_certificate_changed", "file=\"%s\" days_left=%lld",

@@ -1,6 +1,7 @@
 /* The open TLS connections of clients, verified again when the client CAs change. */
 #include "node/security/tls_sessions.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -21,26 +22,21 @@ struct tls_sessions {
     struct tls_identity *identity;
     struct entry_list current, outdated; /* by the CAs that they were verified against */
     uv_timer_t timer;
-    uint64_t unlogged, next_log_ms;
+    struct tls_sessions *first; /* all sets use its two counters */
+    _Atomic uint64_t unlogged, next_log_ms;
 };
 
-static struct tls_sessions *sessions_of(const struct node *node)
+void tls_sessions_log_refusal(struct tls_sessions *all, const char *peer, const char *why)
 {
-    return node->certificates != NULL ? certificates_sessions(node->certificates) : NULL;
-}
-
-void tls_sessions_log_refusal(struct node *node, const char *peer, const char *why)
-{
-    struct tls_sessions *all = sessions_of(node);
-    if (all == NULL)
-        return;
-    all->unlogged++;
-    if (uv_now(node->loop) < all->next_log_ms)
-        return;
-    log_write(&node->logger, LOG_WARNING, "client_certificates_refused", "count=%llu peer=%s last=%s",
-              (unsigned long long)all->unlogged, peer, why);
-    all->unlogged = 0;
-    all->next_log_ms = uv_now(node->loop) + LOG_EVERY_MS;
+    struct tls_sessions *first = all->first;
+    const uint64_t now_ms = uv_now(all->timer.loop);
+    uint64_t next_ms = first->next_log_ms;
+    first->unlogged++;
+    if (now_ms >= next_ms &&
+        atomic_compare_exchange_strong(&first->next_log_ms, &next_ms, now_ms + LOG_EVERY_MS))
+        log_write(&all->node->logger, LOG_WARNING, "client_certificates_refused",
+                  "count=%llu peer=%s last=%s", (unsigned long long)atomic_exchange(&first->unlogged, 0),
+                  peer, why);
 }
 
 /* A connection that has not shown its certificate yet stays outdated until it has, or times out. */
@@ -59,7 +55,7 @@ static void verify_batch(uv_timer_t *timer)
         LIST_INSERT_HEAD(&all->current, entry, link);
         if (trust == TLS_UNTRUSTED) {
             (void)shutdown(entry->fd, SHUT_RDWR);
-            tls_sessions_log_refusal(all->node, entry->peer, "its CA was removed from --tls-client-ca-file");
+            tls_sessions_log_refusal(all, entry->peer, "its CA was removed from --tls-client-ca-file");
         }
     }
     if (LIST_EMPTY(&all->outdated))
@@ -76,8 +72,7 @@ static void mark_outdated(struct tls_sessions *all, struct tls_sessions_entry *e
 void tls_sessions_set_identity(struct tls_sessions *all, struct tls_identity *identity)
 {
     const bool changed = !tls_identity_same_authorities(all->identity, identity);
-    tls_identity_unref(all->identity);
-    all->identity = tls_identity_ref(identity);
+    all->identity = identity;
     while (changed && !LIST_EMPTY(&all->current)) {
         struct tls_sessions_entry *entry = LIST_FIRST(&all->current);
         LIST_REMOVE(entry, link);
@@ -89,9 +84,14 @@ void tls_sessions_add(struct node *node, struct tls_sessions_entry *entry,
                       const struct tls_identity *identity, struct gnutls_session_int *session, int fd,
                       const char *peer)
 {
-    struct tls_sessions *all = sessions_of(node);
-    if (all == NULL)
-        return;
+    if (node->certificates != NULL)
+        tls_sessions_insert(certificates_sessions(node->certificates), entry, identity, session, fd, peer);
+}
+
+void tls_sessions_insert(struct tls_sessions *all, struct tls_sessions_entry *entry,
+                         const struct tls_identity *identity, struct gnutls_session_int *session, int fd,
+                         const char *peer)
+{
     *entry = (struct tls_sessions_entry){.session = session, .peer = peer, .fd = fd};
     if (tls_identity_same_authorities(all->identity, identity))
         LIST_INSERT_HEAD(&all->current, entry, link);
@@ -106,15 +106,29 @@ void tls_sessions_remove(struct tls_sessions_entry *entry)
     entry->session = NULL;
 }
 
-struct tls_sessions *tls_sessions_open(struct node *node, struct tls_identity *identity)
+static struct tls_sessions *open_set(struct node *node, uv_loop_t *loop, struct tls_identity *identity)
 {
     struct tls_sessions *all = calloc(1, sizeof *all);
     if (all == NULL)
         abort();
     all->node = node;
-    all->identity = tls_identity_ref(identity);
-    uv_timer_init(node->loop, &all->timer);
+    all->identity = identity;
+    all->first = all;
+    uv_timer_init(loop, &all->timer);
     all->timer.data = all;
+    return all;
+}
+
+struct tls_sessions *tls_sessions_open(struct node *node, struct tls_identity *identity)
+{
+    return open_set(node, node->loop, identity);
+}
+
+struct tls_sessions *tls_sessions_open_on(struct tls_sessions *first, uv_loop_t *loop,
+                                          struct tls_identity *identity)
+{
+    struct tls_sessions *all = open_set(first->node, loop, identity);
+    all->first = first;
     return all;
 }
 
@@ -129,6 +143,5 @@ void tls_sessions_close(struct tls_sessions *all)
         tls_sessions_remove(LIST_FIRST(&all->current));
     while (!LIST_EMPTY(&all->outdated))
         tls_sessions_remove(LIST_FIRST(&all->outdated));
-    tls_identity_unref(all->identity);
     uv_close((uv_handle_t *)&all->timer, on_timer_closed);
 }

@@ -1,12 +1,13 @@
 /* The open TLS connections of clients, of all protocols.
  *
  * When the client CAs change, each connection's certificate is verified again, and the socket of one
- * that fails is shut down.  Its listener sees that like any other closed connection.  Loop thread
- * only. */
+ * that fails is shut down.  Its listener sees that like any other closed connection.  A set of
+ * sessions belongs to the thread of its event loop. */
 #ifndef NODE_TLS_SESSIONS_H
 #define NODE_TLS_SESSIONS_H
 
 #include <sys/queue.h>
+#include <uv.h>
 
 struct gnutls_session_int;
 struct node;
@@ -21,11 +22,14 @@ struct tls_sessions_entry {
     int fd;
 };
 
-/* References `identity`, the one that new connections get. */
+/* The set of the node's loop.  Borrows `identity`, the one that new connections get, until it has another. */
 struct tls_sessions *tls_sessions_open(struct node *node, struct tls_identity *identity);
+/* A further set, on any loop.  It shares the rate limit of the log with `first`, which must outlive it. */
+struct tls_sessions *tls_sessions_open_on(struct tls_sessions *first, uv_loop_t *loop,
+                                          struct tls_identity *identity);
 /* Frees while the loop runs empty.  Entries may still be removed afterwards. */
 void tls_sessions_close(struct tls_sessions *sessions);
-/* New connections get this identity from now on; referenced. */
+/* New connections get this identity from now on; borrowed. */
 void tls_sessions_set_identity(struct tls_sessions *sessions, struct tls_identity *identity);
 
 /* A handshake begins with `identity`.  Borrows `session`, `fd` and `peer` ("ip:port") until
@@ -33,10 +37,14 @@ void tls_sessions_set_identity(struct tls_sessions *sessions, struct tls_identit
 void tls_sessions_add(struct node *node, struct tls_sessions_entry *entry,
                       const struct tls_identity *identity, struct gnutls_session_int *session, int fd,
                       const char *peer);
+/* The same for any set. */
+void tls_sessions_insert(struct tls_sessions *sessions, struct tls_sessions_entry *entry,
+                         const struct tls_identity *identity, struct gnutls_session_int *session, int fd,
+                         const char *peer);
 /* Call before the socket is closed.  Does nothing if the entry was not added. */
 void tls_sessions_remove(struct tls_sessions_entry *entry);
 
 /* Logs that a client's certificate was refused; at most one line every ten seconds. */
-void tls_sessions_log_refusal(struct node *node, const char *peer, const char *why);
+void tls_sessions_log_refusal(struct tls_sessions *sessions, const char *peer, const char *why);
 
 #endif /* NODE_TLS_SESSIONS_H */

@@ -22,7 +22,7 @@
  * a CPU, which counts as busy time. */
 #define FAIR_CPUS 0.5
 
-static const char *const names[BOTTLENECK_NR] = {"loop", "cpu", "calls", "log", "store"};
+static const char *const names[BOTTLENECK_NR] = {"loop", "cpu", "calls", "log", "store", "http"};
 
 /* ---- the model ---- */
 
@@ -56,7 +56,8 @@ struct utilization_values utilization_compute(const struct utilization_reading *
                  [BOTTLENECK_CPU] = compute_cpu_busy(&before->cpu, &now->cpu, passed_s),
                  [BOTTLENECK_CALLS] = divide(now->calls_busy_s - before->calls_busy_s, passed_s),
                  [BOTTLENECK_LOG] = divide(now->log_busy_s - before->log_busy_s, passed_s),
-                 [BOTTLENECK_STORE] = now->store.flushes + now->store.compactions > 0}};
+                 [BOTTLENECK_STORE] = now->store.flushes + now->store.compactions > 0,
+                 [BOTTLENECK_HTTP] = divide(now->http_busy_s - before->http_busy_s, passed_s)}};
     const double variable[BOTTLENECK_NR] = {
         [BOTTLENECK_LOOP] = divide(loop_cpu_s - LOOP_FIXED_S * iterations, loop_cpu_s),
         [BOTTLENECK_CPU] = divide(loop_cpu_s - PROCESS_FIXED_S * iterations, loop_cpu_s),
@@ -64,7 +65,8 @@ struct utilization_values utilization_compute(const struct utilization_reading *
         [BOTTLENECK_LOG] =
             divide(log_bytes, log_bytes + COMMIT_FIXED_BYTES * (now->log_commits - before->log_commits)),
         /* A compaction takes all files of level 0, so a store has room until they slow admission. */
-        [BOTTLENECK_STORE] = divide((double)now->store.level0_files, LEVEL0_FILES_FREE)};
+        [BOTTLENECK_STORE] = divide((double)now->store.level0_files, LEVEL0_FILES_FREE),
+        [BOTTLENECK_HTTP] = 1};
     for (int i = 0; i < BOTTLENECK_NR; i++)
         v.used[i] = v.busy[i] * variable[i];
     return v;
@@ -72,8 +74,9 @@ struct utilization_values utilization_compute(const struct utilization_reading *
 
 /* ---- samples ---- */
 
-static struct utilization_reading read_counters(struct node *node)
+static struct utilization_reading read_counters(const struct utilization *u)
 {
+    struct node *node = u->node;
     const struct raftlog_metrics *log = raftlog_metrics(node->log);
     struct timespec loop_cpu = {0};
     (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &loop_cpu);
@@ -82,6 +85,7 @@ static struct utilization_reading read_counters(struct node *node)
                                     .loop_cpu_s = (double)loop_cpu.tv_sec + (double)loop_cpu.tv_nsec / 1e9,
                                     .iterations = (double)node->turns.took.count,
                                     .calls_busy_s = (double)executor_read_busy_ns(node->executor) / 1e9,
+                                    .http_busy_s = (double)u->read_http_busy_ns(node->http) / 1e9,
                                     .log_busy_s = (double)log->disk_commit.sum_us / 1e6,
                                     .log_commits = (double)log->disk_commits,
                                     .log_bytes = (double)log->bytes_appended,
@@ -100,7 +104,7 @@ static void take_sample(struct utilization *u)
         return;
     if (u->node->state >= NODE_CLOSING) /* the executor's loop may be gone */
         return;
-    const struct utilization_reading now = read_counters(u->node);
+    const struct utilization_reading now = read_counters(u);
     if (u->last.at_s > 0) {
         const struct utilization_values v = utilization_compute(&u->last, &now);
         const double weight = passed_s / (passed_s + AVERAGE_S);
@@ -120,9 +124,10 @@ static void on_timer(uv_timer_t *timer)
     take_sample(timer->data);
 }
 
-void utilization_init(struct utilization *u, struct node *node)
+void utilization_init(struct utilization *u, struct node *node,
+                      uint64_t (*read_http_busy_ns)(struct http *http))
 {
-    *u = (struct utilization){.node = node};
+    *u = (struct utilization){.node = node, .read_http_busy_ns = read_http_busy_ns};
     uv_timer_init(node->loop, &u->timer);
     u->timer.data = u;
     uv_timer_start(&u->timer, on_timer, 0, SAMPLE_MS);
@@ -154,7 +159,8 @@ void utilization_write_metrics(struct utilization *u, struct text *out)
 {
     take_sample(u);
     write_counter(out, "assent_busy_seconds_total",
-                  "Time in which a resource was busy: loop, cpu, calls, log or store.", u->seconds.busy);
+                  "Time in which a resource was busy: loop, cpu, calls, log, store or http.",
+                  u->seconds.busy);
     write_counter(out, "assent_utilization_seconds_total",
                   "Busy time without the fixed costs of batches; its rate is the resource's utilization.",
                   u->seconds.used);

@@ -13,6 +13,7 @@
 #include "node/telemetry/process.h"
 #include "statemachine/backlog.h"
 
+struct http;
 struct node;
 
 enum bottleneck {
@@ -21,15 +22,16 @@ enum bottleneck {
     BOTTLENECK_CALLS,
     BOTTLENECK_LOG,
     BOTTLENECK_STORE,
+    BOTTLENECK_HTTP,
     BOTTLENECK_NR
 };
-#define BOTTLENECK_NAMES "loop cpu calls log store"
+#define BOTTLENECK_NAMES "loop cpu calls log store http"
 
 /* The counters at one moment. */
 struct utilization_reading {
     double at_s;
     double loop_busy_s, loop_cpu_s, iterations;
-    double calls_busy_s;
+    double calls_busy_s, http_busy_s;
     double log_busy_s, log_commits, log_bytes;
     struct process_cpu cpu;
     struct store_backlog store;
@@ -43,12 +45,14 @@ struct utilization {
     struct namespace_load namespaces;
     /* private */
     struct node *node;
+    uint64_t (*read_http_busy_ns)(struct http *http);
     struct utilization_reading last;
     struct utilization_values recent, seconds; /* moving averages; sums over time */
     uv_timer_t timer;
 };
 
-void utilization_init(struct utilization *u, struct node *node);
+void utilization_init(struct utilization *u, struct node *node,
+                      uint64_t (*read_http_busy_ns)(struct http *http));
 void utilization_close(struct utilization *u);
 
 /* The shares, from 0 to 1, between two readings. */

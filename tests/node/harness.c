@@ -94,8 +94,12 @@ static void load(struct harness *h, int i, const char *const *options)
     int argc = 16;
     for (; options != NULL && *options != NULL; options++)
         argv[argc++] = *options;
-    enum config_answer answer =
-        config_load(&h->config[i], argc, (char **)(uintptr_t)argv, NULL, err, sizeof err);
+    /* The machine's cores do not decide whether there is a pool. */
+    const char *threads = getenv("ASSENT_HTTP_THREADS");
+    char variable[64];
+    snprintf(variable, sizeof variable, "ASSENT_HTTP_THREADS=%s", threads != NULL ? threads : "0");
+    enum config_answer answer = config_load(&h->config[i], argc, (char **)(uintptr_t)argv,
+                                            (char *[]){variable, NULL}, err, sizeof err);
     if (answer != CONFIG_RUN) {
         fprintf(stderr, "%s\n", err);
         abort();

@@ -22,6 +22,7 @@ assent_test(test_node_utilization telemetry/test_utilization.c LIBS node_harness
 assent_test(test_node_outcomes telemetry/test_outcomes.c LIBS node_harness)
 assent_test(test_node_large api/http/test_large.c LIBS node_harness LABEL threads)
 assent_test(test_node_http api/http/test_http.c LIBS node_harness)
+assent_test(test_node_http_pool api/http/test_http_pool.c LIBS node_harness certs PkgConfig::GNUTLS LABEL threads)
 assent_test(test_node_serves config/test_serves.c LIBS node_harness)
 assent_test(test_node_zeroed base/test_zeroed.c LIBS assent_node)
 assent_test(test_node_clients security/test_clients.c LIBS node_harness)

@@ -1,8 +1,8 @@
-/* The HTTP door: libmicrohttpd on the node's loop, no thread of its own.
+/* The HTTP door: libmicrohttpd on the node's loop, or on a pool of threads (`http-threads`).
  *
- * Each listener is a daemon whose epoll descriptor lies under one uv_poll_t.  What became ready
- * is gathered, and MHD_run() is called once per turn, after the finished requests of the turn
- * have been resumed. */
+ * On each thread, each listener is a daemon whose epoll descriptor lies under one uv_poll_t.  What became
+ * ready is gathered, and MHD_run() is called once per turn, after the finished requests of the turn
+ * have been resumed.  All functions here are for the node's loop. */
 #ifndef NODE_HTTP_H
 #define NODE_HTTP_H
 
@@ -43,5 +43,9 @@ uint32_t http_busy(const struct http *http);
 void http_close(struct http *http);
 
 void http_metrics(const struct http *http, struct http_metrics *out);
+/* A clock that advances, from one call to the next, by the busy time of the pool's busiest thread. */
+uint64_t http_read_busy_ns(struct http *http);
+/* The default size of the pool; 0: the node's loop serves the connections. */
+uint32_t http_choose_threads(double cores);
 
 #endif /* NODE_HTTP_H */

@@ -6,14 +6,17 @@
  * libmicrohttpd cannot do this: at its limit, or without a descriptor, it stops accepting. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "common/descriptors.h"
+#include "common/tls/tls_identity.h"
 #include "node/api/http/http_private.h"
 #include "node/replica/context.h"
 
 #define ACCEPTS_PER_TURN 16
+#define ACCEPT_AGAIN_MS  250
 #define WARNING_MS       10000
 
 void http_refill_spare_fds(struct http *http)
@@ -42,6 +45,57 @@ static void warn_of_descriptors(struct http *http)
               (unsigned long long)http->metrics.connections);
 }
 
+/* Count a connection, and give it to the thread that has the fewest. */
+static void assign_connection(struct listener *l, int fd, const struct sockaddr_storage *peer, socklen_t size,
+                              bool reserved)
+{
+    struct http *http = l->http;
+    struct http_thread *t = &http->thread[0];
+    for (uint32_t i = 1; i < http->threads; i++)
+        t = http->thread[i].assigned < t->assigned ? &http->thread[i] : t;
+    struct connection *c = malloc(sizeof *c);
+    if (c == NULL)
+        abort();
+    http_update_identity(http);
+    *c = (struct connection){.listener = l,
+                             .thread = t,
+                             .message = {.data = c},
+                             .fd = fd,
+                             .address = *peer,
+                             .address_size = size,
+                             .identity = http->identity != NULL ? tls_identity_ref(http->identity) : NULL,
+                             .client = clients_enter(http->node->clients, (const struct sockaddr *)peer),
+                             .reserved = reserved};
+    address_text(peer, c->peer, sizeof c->peer);
+    t->assigned++;
+    http->reserved_n += reserved;
+    http->metrics.connections++;
+    http->metrics.accepted++;
+    channel_send(&t->to_thread, &c->message, http_add_connection);
+}
+
+void http_free_connection(void *connection)
+{
+    struct connection *c = connection;
+    struct http *http = c->listener->http;
+    c->thread->assigned--;
+    http->reserved_n -= c->reserved;
+    http->metrics.connections--;
+    clients_leave(http->node->clients, c->client, uv_now(http->node->loop));
+    if (c->thread->pooled)
+        http_refill_spare_fds(http);
+    tls_identity_unref(c->identity);
+    free(c->shown);
+    free(c);
+}
+
+static void on_accept_again(uv_timer_t *timer)
+{
+    struct http *http = timer->data;
+    for (uint32_t i = 0; i < http->listeners; i++)
+        http_accept_start(&http->listener[i]);
+}
+
 /* False: no more can be accepted now. */
 static bool accept_one(struct listener *l)
 {
@@ -56,21 +110,23 @@ static bool accept_one(struct listener *l)
         fd = accept4(l->fd, (struct sockaddr *)&peer, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
     }
     if (fd < 0) {
-        if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
-            uv_poll_stop(&l->accept_poll); /* or the loop would spin; the sweep resumes it */
+        if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
+            uv_poll_stop(&l->accept_poll); /* or the loop would spin */
+            uv_timer_start(&http->accept_again, on_accept_again, ACCEPT_AGAIN_MS, 0);
+        }
         return false;
     }
     const bool scarce = exhausted || !descriptors_admit_client(fd);
     if (scarce)
         warn_of_descriptors(http);
-    http->next_is_reserved = scarce || http->metrics.connections >= http->node->config->http_connections;
-    if (http->next_is_reserved && http->reserved_n == HTTP_RESERVED_CONNECTIONS) {
+    const bool reserved = scarce || http->metrics.connections >= http->node->config->http_connections;
+    if (reserved && http->reserved_n == HTTP_RESERVED_CONNECTIONS) {
         http->metrics.refused++;
         close(fd);
     } else if (!clients_admit(http->node->clients, (struct sockaddr *)&peer)) {
         close(fd);
     } else {
-        (void)MHD_add_connection(l->daemon, fd, (struct sockaddr *)&peer, size); /* takes `fd` in any case */
+        assign_connection(l, fd, &peer, size, reserved);
     }
     return true;
 }
@@ -83,7 +139,6 @@ static void on_acceptable(uv_poll_t *poll, int status, int events)
     for (int i = 0; i < ACCEPTS_PER_TURN && accept_one(l); i++) {
     }
     http_refill_spare_fds(l->http);
-    l->http->dirty = true;
     node_wake(l->http->node);
 }
 

@@ -24,32 +24,26 @@ static const char *header_of(const struct exchange *ex, const char *name)
     return value != NULL ? value : "";
 }
 
-static enum MHD_Result answer(struct exchange *ex, unsigned int status, struct MHD_Response *response)
+static void answer(struct exchange *ex, int status, struct MHD_Response *response)
 {
     if (response == NULL)
-        return MHD_NO;
-    metrics_http(&ex->http->node->metrics, NULL, (int)status, 0);
-    ex->phase = PHASE_ANSWERED;
-    if (node_stops(ex->http->node))
-        MHD_add_response_header(response, "Connection", "close");
-    const enum MHD_Result result = MHD_queue_response(ex->mhd, status, response);
-    MHD_destroy_response(response);
-    http_connection_phase(ex->connection, uv_now(ex->http->node->loop),
-                          ex->http->node->config->http_idle_s * 1000);
-    return result;
+        abort();
+    metrics_http(&ex->http->node->metrics, NULL, status, 0);
+    ex->request.response.http_status = status;
+    ex->console = response;
 }
 
-static enum MHD_Result go_to(struct exchange *ex, const char *where)
+static void go_to(struct exchange *ex, const char *where)
 {
     struct MHD_Response *response = MHD_create_response_from_buffer(0, (char[]){""}, MHD_RESPMEM_MUST_COPY);
     if (response != NULL) {
         MHD_add_response_header(response, "Location", where);
         MHD_add_response_header(response, "Vary", "Accept");
     }
-    return answer(ex, MHD_HTTP_FOUND, response);
+    answer(ex, MHD_HTTP_FOUND, response);
 }
 
-static enum MHD_Result send_file(struct exchange *ex, const struct console_file *file)
+static void send_file(struct exchange *ex, const struct console_file *file)
 {
     const bool known = strstr(header_of(ex, "If-None-Match"), file->tag) != NULL;
     const bool gzip = strstr(header_of(ex, "Accept-Encoding"), "gzip") != NULL;
@@ -61,7 +55,7 @@ static enum MHD_Result send_file(struct exchange *ex, const struct console_file 
         : plain ? MHD_create_response_from_buffer(file->plain_size, plain, MHD_RESPMEM_MUST_FREE)
                 : NULL;
     if (response == NULL)
-        return MHD_NO;
+        abort();
     static const char *const headers[][2] = {
         {"Cache-Control", "no-cache"},
         {"Vary", "Accept-Encoding"},
@@ -76,11 +70,12 @@ static enum MHD_Result send_file(struct exchange *ex, const struct console_file 
         MHD_add_response_header(response, "Content-Type", file->type);
     if (gzip && !known)
         MHD_add_response_header(response, "Content-Encoding", "gzip");
-    return answer(ex, known ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, response);
+    answer(ex, known ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, response);
 }
 
-bool http_console(struct exchange *ex, const char *method, enum MHD_Result *result)
+bool http_console(struct exchange *ex)
 {
+    const char *method = ex->input.method;
     const struct listener *l = ex->connection->listener;
     const struct assent_bytes path = {(const uint8_t *)ex->path, strcspn(ex->path, "?")};
     if (l->dtm || (l->serves != 0 && (l->serves & (SERVES_PUBLIC | SERVES_OPERATOR)) == 0) ||
@@ -88,10 +83,10 @@ bool http_console(struct exchange *ex, const char *method, enum MHD_Result *resu
         return false;
     const struct console_file *file = console_find(path);
     if (file != NULL)
-        *result = send_file(ex, file);
+        send_file(ex, file);
     else if (bytes_equal(path, bytes_of("/console")) ||
              (bytes_equal(path, bytes_of("/")) && strstr(header_of(ex, "Accept"), "text/html") != NULL))
-        *result = go_to(ex, &CONSOLE_BASE[1]); /* relative, because a proxy may have removed a prefix */
+        go_to(ex, &CONSOLE_BASE[1]); /* relative, because a proxy may have removed a prefix */
     else
         return false;
     return true;

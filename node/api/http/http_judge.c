@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/api/http/framing.h"
 #include "node/api/http/http_private.h"
 #include "node/api/request/request_limits.h"
 #include "node/replica/context.h"
@@ -49,23 +48,6 @@ void http_hold(struct exchange *ex, uint64_t size)
     ex->body_held = buffer.held;
 }
 
-/* Keep the next piece of a body, or drop it and what came before. */
-void http_take_piece(struct exchange *ex, const char *data, size_t size)
-{
-    const bool dropping = ex->crowded_out || ex->quota != NULL;
-    if (!dropping && !ex->body.overflow) {
-        const uint64_t whole = ex->body.size + size;
-        ex->crowded_out = !http_fits(ex, whole);
-        http_hold(ex, !ex->crowded_out && http_grants(ex, whole) ? whole : 0);
-    }
-    const bool drop = ex->crowded_out || ex->quota != NULL;
-    if (drop)
-        text_close(&ex->body);
-    else
-        text_put(&ex->body, data, size);
-    ex->dropped += drop || ex->body.overflow ? size : 0;
-}
-
 /* ---- heads ---- */
 
 /* What orchestrators and monitoring ask. */
@@ -105,10 +87,9 @@ static int judge_login(struct exchange *ex, bool body)
 {
     const struct access_proof proof = {
         .authorization = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Authorization"),
-        .from = ex->connection != NULL ? ex->connection->peer : NULL};
+        .from = ex->connection->peer};
     struct principal *p = &ex->request.principal;
-    if (proof.authorization != NULL || ex->connection == NULL || ex->connection->tls == NULL ||
-        ex->http->node->config->insecure) {
+    if (proof.authorization != NULL || ex->connection->tls == NULL || ex->http->node->config->insecure) {
         access_login(ex->http->node->access, &proof, p);
     } else if (ex->connection->shown == NULL) {
         login_by_connection(ex, p);
@@ -119,39 +100,21 @@ static int judge_login(struct exchange *ex, bool body)
     return p->anonymous || p->known || !body ? ASSENT_OK : ASSENT_UNAUTHENTICATED;
 }
 
-/* Is it a request that everybody reads alike?  NULL: yes. */
-static const char *judge_framing(struct exchange *ex, const struct framing_line *line)
-{
-    const char *why = framing_refusal(ex->mhd, line);
-    if (why == NULL && !framing_target(ex->uri, &ex->path, &ex->host))
-        why = "the target of the request is no path";
-    ex->http->metrics.malformed += why != NULL;
-    return why;
-}
-
-/* Size of the body, as far as it is known; 0: it is not. */
-uint64_t http_announced(const struct exchange *ex)
-{
-    const char *size = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Content-Length");
-    return size != NULL ? strtoull(size, NULL, 10) : 0;
-}
-
 static int judge_head(struct exchange *ex)
 {
-    const uint64_t size = http_announced(ex);
-    const bool chunked = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Transfer-Encoding") != NULL,
-               health = is_health_check(ex);
+    const uint64_t size = ex->announced;
+    const bool health = is_health_check(ex);
     /* answered when the body has come, so that the connection goes on, unless that would take long */
     if (!health)
         ex->quota = request_admit_address(ex->http->node, ex->client);
-    const int denied = ex->quota == NULL ? judge_login(ex, size > 0 || chunked) : ASSENT_OK;
+    const int denied = ex->quota == NULL ? judge_login(ex, size > 0 || ex->chunked) : ASSENT_OK;
     if (denied != ASSENT_OK)
         return denied;
     if (ex->quota == NULL && !health)
         ex->quota = request_admit_identity(ex->http->node, &ex->request.principal, &ex->identity);
     if (ex->uri_size > ROUTES_URI_MAX || size > ASSENT_BODY_BYTES_MAX)
         return ASSENT_TOO_LARGE;
-    if ((ex->connection != NULL && ex->connection->reserved && !health) || !http_fits(ex, size)) {
+    if ((ex->connection->reserved && !health) || !http_fits(ex, size)) {
         ex->http->metrics.crowded_out++;
         return ASSENT_BUSY;
     }
@@ -160,9 +123,10 @@ static int judge_head(struct exchange *ex)
     return ASSENT_OK;
 }
 
-int http_judge(struct exchange *ex, const struct framing_line *line, const char **why)
+int http_judge(struct exchange *ex, const char **why)
 {
-    *why = judge_framing(ex, line);
+    *why = ex->malformed;
+    ex->http->metrics.malformed += *why != NULL;
     if (*why != NULL)
         return ASSENT_MALFORMED;
     const int code = judge_head(ex);

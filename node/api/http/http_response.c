@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "node/api/http/http_private.h"
@@ -30,8 +31,7 @@ static ssize_t stream_read(void *cls, uint64_t at, char *out, size_t room)
     uint64_t left = BACKUP_COVER_BYTES + s->file->snapshot.size - at;
     size_t size = left < room ? (size_t)left : room;
     /* each piece that left gives the next one as long as an idle connection has */
-    http_connection_phase(s->connection, uv_now(s->http->node->loop),
-                          s->http->node->config->http_idle_s * 1000);
+    http_connection_phase(s->connection, s->http->node->config->http_idle_s * 1000);
     if (at < BACKUP_COVER_BYTES) {
         size = size < BACKUP_COVER_BYTES - at ? size : BACKUP_COVER_BYTES - (size_t)at;
         memcpy(out, s->file->cover + at, size);
@@ -76,13 +76,46 @@ struct MHD_Response *http_backup_response(struct exchange *ex)
 
 /* ---- events: responses that end when the client or the node does ---- */
 
-/* A stream of events on its way; MHD frees it when it has let go of the response. */
+/* A stream of events on its way; MHD frees it when it has let go of the response.  The stream itself stays
+ * with the exchange, and only the node's loop touches it. */
 struct feed {
     struct exchange *exchange; /* in use while MHD asks */
-    struct stream *stream;
-    uv_poll_t hangup; /* MHD does not watch a suspended connection */
+    uv_poll_t hangup;          /* MHD does not watch a suspended connection */
     bool half_closed;
+    /* Filled by a step on the node's loop. */
+    bool ended;
+    size_t sent, size;
+    char block[FEED_BLOCK_BYTES];
 };
+
+static void feed_ready(void *data)
+{
+    http_resume(data);
+}
+
+static bool fill_feed(struct exchange *ex)
+{
+    struct feed *f = ex->feed;
+    stream_attach(ex->request.response.stream, feed_ready, ex);
+    const ssize_t n = stream_take(ex->request.response.stream, f->block, sizeof f->block);
+    f->ended = n < 0;
+    f->sent = 0;
+    f->size = n > 0 ? (size_t)n : 0;
+    return n != 0;
+}
+
+/* It arrives before the release of its exchange, which closes the stream. */
+struct heartbeat {
+    struct channel_message message;
+    struct stream *stream;
+};
+
+static void send_heartbeat(void *data)
+{
+    struct heartbeat *heartbeat = data;
+    stream_send_heartbeat(heartbeat->stream);
+    free(heartbeat);
+}
 
 /* A client that has closed only its own direction may still read.  A write tells it from one that is gone,
  * which resets the connection; the write after that fails and frees the stream. */
@@ -95,7 +128,11 @@ static void on_hangup(uv_poll_t *poll, int status, int events)
     else
         uv_poll_stop(poll);
     f->half_closed = true;
-    stream_send_heartbeat(f->stream);
+    struct heartbeat *heartbeat = malloc(sizeof *heartbeat);
+    if (heartbeat == NULL)
+        abort();
+    *heartbeat = (struct heartbeat){{.data = heartbeat}, f->exchange->request.response.stream};
+    channel_send(&f->exchange->thread->to_node, &heartbeat->message, send_heartbeat);
 }
 
 static void on_feed_closed(uv_handle_t *handle)
@@ -108,25 +145,18 @@ static ssize_t feed_read(void *cls, uint64_t at, char *out, size_t room)
     (void)at;
     struct feed *f = cls;
     struct exchange *ex = f->exchange;
-    ssize_t n = stream_take(f->stream, out, room);
-    struct node *node = ex->http->node;
-    http_connection_phase(ex->connection, uv_now(node->loop),
-                          STREAM_STALL_MS + 2 * node->config->event_heartbeat_ms);
-    if (n == 0)
-        MHD_suspend_connection(ex->mhd); /* until feed_ready() */
-    return n >= 0 ? n : MHD_CONTENT_READER_END_OF_STREAM;
-}
-
-static void feed_ready(void *data)
-{
-    struct feed *f = data;
-    http_resume(f->exchange);
+    http_connection_phase(ex->connection, STREAM_STALL_MS + 2 * ex->http->node->config->event_heartbeat_ms);
+    if (ex->suspended || (f->sent == f->size && !f->ended && !http_call_step(ex, fill_feed)))
+        return 0;
+    const size_t size = MIN(f->size - f->sent, room);
+    memcpy(out, f->block + f->sent, size);
+    f->sent += size;
+    return f->ended ? MHD_CONTENT_READER_END_OF_STREAM : (ssize_t)size;
 }
 
 static void feed_free(void *cls)
 {
     struct feed *f = cls;
-    stream_close(f->stream);
     uv_close((uv_handle_t *)&f->hangup, on_feed_closed);
 }
 
@@ -135,15 +165,14 @@ struct MHD_Response *http_feed_response(struct exchange *ex)
     struct feed *f = malloc(sizeof *f);
     if (f == NULL)
         abort();
-    *f = (struct feed){.exchange = ex, .stream = ex->request.response.stream};
-    if (uv_poll_init(ex->http->node->loop, &f->hangup, ex->connection->fd) != 0) {
+    *f = (struct feed){.exchange = ex};
+    if (uv_poll_init(ex->thread->loop, &f->hangup, ex->connection->fd) != 0) {
         free(f);
-        return NULL; /* the exchange closes the stream */
+        return NULL;
     }
     f->hangup.data = f;
     uv_poll_start(&f->hangup, UV_DISCONNECT, on_hangup);
-    ex->request.response.stream = NULL;
-    stream_attach(f->stream, feed_ready, f);
+    ex->feed = f;
     struct MHD_Response *response =
         MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, FEED_BLOCK_BYTES, feed_read, f, feed_free);
     if (response == NULL) {

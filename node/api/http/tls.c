@@ -9,8 +9,6 @@
 #include <sys/socket.h>
 
 #include "common/tls/tls_identity.h"
-#include "node/replica/context.h"
-#include "node/security/certificates.h"
 #include "node/security/tls_sessions.h"
 
 /* A Certificate message with an empty list: 3 bytes in TLS 1.2, 4 in TLS 1.3. */
@@ -18,15 +16,13 @@
 
 struct tls_session {
     struct tls *tls;
-    struct node *node;
     const char *peer;
     struct tls_sessions_entry entry;
-    struct tls_identity *identity;
     int fd;
     bool shaken; /* the client's last message of the handshake is here */
 };
 
-/* GnuTLS reads and writes by these, so that http.c can tell whether anything moves. */
+/* GnuTLS reads and writes by these, so that http_thread.c can tell whether anything moves. */
 
 static ssize_t moved(struct tls_session *session, ssize_t n)
 {
@@ -67,7 +63,7 @@ static int on_handshake_message(gnutls_session_t gnutls, unsigned int type, unsi
         end_handshake(session);
     if (incoming && type == GNUTLS_HANDSHAKE_CERTIFICATE_PKT && when == GNUTLS_HOOK_PRE &&
         message->size <= EMPTY_CERTIFICATE_BYTES)
-        tls_sessions_log_refusal(session->node, session->peer, "it has shown no certificate");
+        tls_sessions_log_refusal(session->tls->sessions, session->peer, "it has shown no certificate");
     return 0;
 }
 
@@ -83,22 +79,20 @@ static int verify_client(gnutls_session_t gnutls)
         return 0;
     char why[512];
     tls_identity_explain(gnutls, status, why, sizeof why);
-    tls_sessions_log_refusal(session->node, session->peer, rc < 0 ? gnutls_strerror(rc) : why);
+    tls_sessions_log_refusal(session->tls->sessions, session->peer, rc < 0 ? gnutls_strerror(rc) : why);
     return GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR;
 }
 
-struct tls_session *tls_admit(struct tls *tls, struct node *node, gnutls_session_t gnutls, int fd,
+struct tls_session *tls_admit(struct tls *tls, struct tls_identity *identity, gnutls_session_t gnutls, int fd,
                               const char *peer)
 {
-    struct tls_identity *identity = certificates_of_doors(node->certificates);
     struct tls_session *session = malloc(sizeof *session);
     /* GnuTLS keeps the pointer to the credentials until the session ends. */
     if (session == NULL || gnutls_credentials_set(gnutls, GNUTLS_CRD_CERTIFICATE,
                                                   tls_identity_credentials(identity)) != GNUTLS_E_SUCCESS)
         abort();
-    *session = (struct tls_session){
-        .tls = tls, .node = node, .peer = peer, .identity = tls_identity_ref(identity), .fd = fd};
-    tls_sessions_add(node, &session->entry, identity, gnutls, fd, peer);
+    *session = (struct tls_session){.tls = tls, .peer = peer, .fd = fd};
+    tls_sessions_insert(tls->sessions, &session->entry, identity, gnutls, fd, peer);
     tls->handshakes++;
     gnutls_handshake_set_hook_function(gnutls, GNUTLS_HANDSHAKE_ANY, GNUTLS_HOOK_BOTH, on_handshake_message);
     gnutls_transport_set_ptr(gnutls, session);
@@ -118,6 +112,5 @@ void tls_leave(struct tls_session *session)
         return;
     end_handshake(session);
     tls_sessions_remove(&session->entry);
-    tls_identity_unref(session->identity);
     free(session);
 }

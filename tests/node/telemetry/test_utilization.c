@@ -54,6 +54,7 @@ static void fixed_costs_do_not_count(void **state)
         {"a shared quota",
          {.loop_cpu_s = 0.1, .cpu = {.used_s = 0.1, .quota = 1, .throttled_s = 1, .spare_s = 7}},
          BOTTLENECK_CPU, 100, 100, 100},
+        {"http", {.http_busy_s = 0.99}, BOTTLENECK_HTTP, 99, 99, 99},
         {"calls", {.calls_busy_s = 0.9}, BOTTLENECK_CALLS, 90, 90, 90},
         {"small commits", {.log_busy_s = 1, .log_commits = 1000, .log_bytes = 2e6},
          BOTTLENECK_LOG, 100, 0, 5},
