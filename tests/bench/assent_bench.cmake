@@ -2,7 +2,7 @@
 add_executable(assent-bench assent_bench.c assent_bench_http.c assent_bench_native.c assent_bench_tso.c
     assent_bench_cluster.c assent_bench_etcd.c assent_bench_failover.c assent_bench_all.c
     assent_bench_participant.c assent_bench_txn.c assent_bench_many.c assent_bench_cost.c
-    assent_bench_table.c assent_bench_tls.c assent_bench_peers.c assent_bench_share.c
+    assent_bench_table.c assent_bench_threads.c assent_bench_tls.c assent_bench_peers.c assent_bench_share.c
     assent_bench_brokers.c assent_bench_participants.c assent_bench_sagas.c assent_bench_service.c
     assent_bench_capacity.c assent_bench_steady_load.c)
 target_link_libraries(assent-bench PRIVATE test_cluster certs assent assent_codec PkgConfig::LIBUV PkgConfig::JANSSON

@@ -174,6 +174,24 @@ size_t bench_request_size(const char *text, size_t have);
 
 /* ---- transactions: from the first request to the answer that says COMMITTED ---- */
 
+#define BENCH_THREADS_MAX 128
+
+/* CPU time by thread.  The first is the main thread, which runs the node's loop. */
+struct bench_threads {
+    uint32_t n;
+    struct bench_thread {
+        pid_t id;
+        char name[16];
+        double us;
+    } of[BENCH_THREADS_MAX];
+};
+void bench_read_threads(pid_t pid, struct bench_threads *out);
+/* The time of each thread for one transaction between two readings. */
+void bench_divide_threads(const struct bench_threads *before, const struct bench_threads *after,
+                          double transactions, struct bench_threads *out);
+/* With the rate that the busiest thread allows, or the cores if they are fuller. */
+void bench_print_threads(const struct bench_options *o, const struct bench_threads *threads);
+
 struct txn_result {
     struct bench_result r;
     uint64_t finished; /* warm-up included */
@@ -182,6 +200,7 @@ struct txn_result {
      * followers, the participant and the load itself. */
     double entries, commands, questions;
     double leader_us, followers_us, participant_us, load_us;
+    struct bench_threads leader_threads;
     double others; /* share of the machine that was busy with something else: 0.1 spoils a figure */
 };
 
@@ -189,6 +208,7 @@ struct txn_result {
 struct bench_cost {
     double index, commands, committed; /* of the leader; `committed`: transactions of one mode */
     double leader_us, followers_us, participant_us, load_us;
+    struct bench_threads leader_threads;
     double busy_us, all_us; /* of the machine: processors at work, processors there are */
 };
 /* `participant`: a process that belongs to the load; 0: none. */

@@ -14,7 +14,7 @@
 #define QUOTA_PERIOD_US    100000 /* as in Kubernetes and systemd */
 #define START_MS           30000
 
-static const char *const resources[] = {"loop", "cpu", "calls", "log", "store"};
+static const char *const resources[] = {"loop", "cpu", "calls", "log", "store", "http"};
 #define RESOURCES (sizeof resources / sizeof resources[0])
 
 static struct bench_share shares[BENCH_NODES];

@@ -103,6 +103,7 @@ void bench_cost_now(struct bench_cluster *c, int leader, const char *mode, pid_t
     *out = (struct bench_cost){.load_us = used_us(getpid()), .participant_us = used_us(participant)};
     for (int i = 0; i < BENCH_NODES; i++)
         *(i == leader ? &out->leader_us : &out->followers_us) += used_us(c->cluster.nodes[i].pid);
+    bench_read_threads(c->cluster.nodes[leader].pid, &out->leader_threads);
     const char *page = bench_fetch_metrics(c->nodes[leader].http.text);
     snprintf(committed, sizeof committed, "assent_transactions{mode=\"%s\",status=\"COMMITTED\"}", mode);
     take_machine(out);
@@ -118,6 +119,7 @@ void bench_cost_share(const struct bench_cost *a, const struct bench_cost *b, ui
     out->entries = (b->index - a->index) / n;
     out->commands = (b->commands - a->commands) / n;
     out->leader_us = (b->leader_us - a->leader_us) / n;
+    bench_divide_threads(&a->leader_threads, &b->leader_threads, n, &out->leader_threads);
     out->followers_us = (b->followers_us - a->followers_us) / n;
     out->participant_us = (b->participant_us - a->participant_us) / n;
     out->load_us = (b->load_us - a->load_us) / n;

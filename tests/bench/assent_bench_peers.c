@@ -16,7 +16,7 @@
 
 /* Microseconds of processor for a transaction, by run. */
 struct spent {
-    double leader[BENCH_RUNS_MAX], all[BENCH_RUNS_MAX];
+    double loop[BENCH_RUNS_MAX], leader[BENCH_RUNS_MAX], all[BENCH_RUNS_MAX];
     uint64_t errors;
 };
 
@@ -35,6 +35,7 @@ static void spend(const struct bench_options *o, const char *assentd, const char
         bench_txn_print(&load, &t);
     participant_free(p);
     bench_cluster_stop(c);
+    out->loop[run] = t.leader_threads.of[0].us;
     out->leader[run] = t.leader_us;
     out->all[run] = t.leader_us + t.followers_us;
     out->errors += t.r.errors;
@@ -68,6 +69,8 @@ bool bench_compare(const struct bench_options *o)
         }
         if (bench_stopped())
             return false;
+        snprintf(what, sizeof what, "%s, loop", ops[i]);
+        good &= compare_rows(o, what, than.loop, own.loop, 0.5, than.errors + own.errors);
         snprintf(what, sizeof what, "%s, leader", ops[i]);
         good &= compare_rows(o, what, than.leader, own.leader, 0.4, than.errors + own.errors);
         snprintf(what, sizeof what, "%s, 3 nodes", ops[i]);

@@ -425,4 +425,5 @@ void bench_txn_print(const struct bench_options *o, const struct txn_result *t)
     bench_print(o, name, &t->r);
     printf(o->json ? json : plain, o->json ? name : "  per transaction", t->entries, t->commands,
            t->questions, t->leader_us, t->followers_us, t->participant_us, t->load_us, t->others);
+    bench_print_threads(o, &t->leader_threads);
 }
