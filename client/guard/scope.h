@@ -1,9 +1,23 @@
-/* Guard rows of transactions that have the same xid.  docs/reference/branch-identity.md specifies the rules.
+/* Guard rows of transactions that have the same xid.  docs/reference/branch-identity.md has their format.
  *
  * The plain row has the key (xid, branch).  A call that knows its transaction's scope also has a scoped
  * row, whose key no other transaction has.  The first transaction of an xid keeps its state in the plain
  * row, where calls without a scope and earlier releases of this library find it, and claims that row.  Any
- * other keeps its state in the scoped row. */
+ * other keeps its state in the scoped row.
+ *
+ * The guards of C, Java and Python share tables, so all take these steps in a call with a scope.  Its first
+ * state is TRIED for a try, TOMBSTONE for a cancel or a query of the outcome, and UNBOUND for a confirm.
+ *
+ * 1. Insert the scoped row as SHARED with the call's token, or lock it.  If it exists with a state of 1 to 4
+ *    or 7, that is the branch's state, and step 5 follows.
+ * 2. Insert the plain row with the first state and token 1, or lock it.  A confirm only locks it.
+ * 3. The branch shares the plain row if step 2 inserted it, if step 1 found SHARED, or if scope_may_adopt()
+ *    allows it.  Then make the scoped row SHARED and give the plain row token 1; a larger token of the plain
+ *    row moves to the scoped row.
+ * 4. Otherwise give the scoped row the first state.
+ * 5. If the branch had no state before this call, the verdict is RUN for a try, EMPTY for a cancel and NO_TRY
+ *    for a confirm.  Otherwise it is that of assent_guard_verdict_of().  Store the new state where the old
+ *    one was, and the largest token in the scoped row. */
 #ifndef GUARD_SCOPE_H
 #define GUARD_SCOPE_H
 
