@@ -36,8 +36,11 @@
 #define SKIPPED_KEYS_MAX 64
 /* RocksDB limits a compaction below level 0 to this many files of the target size. */
 #define COMPACTION_FILES 25
-/* A compaction may move the blobs of the oldest tenth of the blob files, which differ in size. */
+/* This share of the blob files is kept free for collection.  One that needs more waits for the space. */
 #define COLLECTED_BLOBS_DIVISOR 8
+/* Collection begins and ends at these shares of garbage in the blob files, in per cent. */
+#define GARBAGE_HIGH 50
+#define GARBAGE_LOW  25
 
 static const char fixed_options[] =
     "create_if_missing=true;avoid_flush_during_shutdown=true;avoid_unnecessary_blocking_io=true;"
@@ -58,11 +61,9 @@ static const char fixed_options[] =
     "memtable_prefix_bloom_size_ratio=0.02;memtable_whole_key_filtering=true;"
     "level_compaction_dynamic_level_bytes=true;level0_file_num_compaction_trigger=6;"
     "max_bytes_for_level_multiplier=6;compression=kLZ4Compression;"
-    /* Payloads go to blob files, which compactions do not rewrite.  Most expire as a whole; collection only
-     * moves what outlives its neighbours. */
+    /* Payloads go to blob files, which compactions rewrite only while rocks_steer_collection() has them do so. */
     "enable_blob_files=true;blob_compression_type=kLZ4Compression;"
-    "enable_blob_garbage_collection=true;blob_garbage_collection_age_cutoff=0.1;"
-    "blob_garbage_collection_force_threshold=0.5;";
+    "blob_garbage_collection_age_cutoff=1;blob_garbage_collection_force_threshold=0.5;";
 
 struct rocks {
     rocksdb_t *db;
@@ -72,7 +73,7 @@ struct rocks {
     uint64_t file_bytes;      /* the size of a memtable, and the target size of a table file */
     uint64_t kept_bytes;      /* of the disk, for others */
     uint64_t overdraft_bytes; /* written since a flush last fitted */
-    bool compactions_paused;
+    bool compactions_paused, collects;
     char path[PATH_MAX - 32];
 };
 
@@ -188,25 +189,53 @@ static uint64_t estimate_compaction(const struct rocks *rocks)
 {
     const uint64_t tables = read_property(rocks, "rocksdb.live-sst-files-size");
     const uint64_t top = measure_top_levels(rocks);
-    return MIN(tables, MAX(COMPACTION_FILES * rocks->file_bytes, top)) +
-           read_property(rocks, "rocksdb.live-blob-file-size") / COLLECTED_BLOBS_DIVISOR;
+    return MIN(tables, MAX(COMPACTION_FILES * rocks->file_bytes, top));
+}
+
+/* Is there space for a compaction that also moves its share of these blobs? */
+static bool can_collect(const struct rocks *rocks, uint64_t blob_bytes)
+{
+    const uint64_t merged = estimate_compaction(rocks);
+    const double share = (double)merged / (double)(read_property(rocks, "rocksdb.live-sst-files-size") + 1);
+    const uint64_t moved = (uint64_t)(MIN(share, 1) * (double)blob_bytes);
+    return !lacks_space(rocks->path, rocks->kept_bytes + estimate_flush(rocks) + merged + moved);
+}
+
+/* The change writes to the manifest.  If it fails, `*now` stays, so that the next call tries again. */
+static void switch_option(struct rocks *rocks, const char *name, bool *now, bool wanted)
+{
+    const char *const value = wanted ? "true" : "false";
+    char *error = NULL;
+    if (wanted == *now || lacks_space(rocks->path, OPEN_BYTES))
+        return;
+    rocksdb_set_options(rocks->db, 1, &name, &value, &error);
+    if (report_error(error, NULL, 0) == ASSENT_OK)
+        *now = wanted;
+}
+
+/* While it collects, RocksDB moves each blob whose key a compaction meets, whether or not its file has garbage.
+ * So collection waits until it wins as much as it moves.  A file that has only garbage goes without it.
+ *
+ * It covers the files of all ages.  With random keys each table file refers to the oldest blob file, and RocksDB
+ * then starts no compaction of its own for a part of them. */
+void rocks_steer_collection(struct rocks *rocks)
+{
+    const uint64_t garbage = read_property(rocks, "rocksdb.live-blob-file-garbage-size");
+    const uint64_t all = read_property(rocks, "rocksdb.live-blob-file-size");
+    const bool pays =
+        garbage > rocks->file_bytes && 100 * garbage > (rocks->collects ? GARBAGE_LOW : GARBAGE_HIGH) * all;
+    switch_option(rocks, "enable_blob_garbage_collection", &rocks->collects,
+                  pays && can_collect(rocks, all - MIN(all, garbage)));
 }
 
 /* RocksDB survives a compaction that fills the disk, but the writes of others at that moment fail. */
 uint64_t rocks_reserve_space(struct rocks *rocks, uint64_t kept_bytes)
 {
-    static const char *const names[] = {"disable_auto_compactions"};
-    const uint64_t bytes = kept_bytes + estimate_flush(rocks) + estimate_compaction(rocks);
-    const bool paused = lacks_space(rocks->path, bytes);
+    const uint64_t bytes = kept_bytes + estimate_flush(rocks) + estimate_compaction(rocks) +
+                           read_property(rocks, "rocksdb.live-blob-file-size") / COLLECTED_BLOBS_DIVISOR;
     rocks->kept_bytes = kept_bytes;
-    /* The change writes to the manifest.  If it fails, the next call tries again. */
-    if (paused != rocks->compactions_paused && !lacks_space(rocks->path, OPEN_BYTES)) {
-        const char *const values[] = {paused ? "true" : "false"};
-        char *error = NULL;
-        rocksdb_set_options(rocks->db, 1, names, values, &error);
-        if (report_error(error, NULL, 0) == ASSENT_OK)
-            rocks->compactions_paused = paused;
-    }
+    switch_option(rocks, "disable_auto_compactions", &rocks->compactions_paused,
+                  lacks_space(rocks->path, bytes));
     return bytes;
 }
 

@@ -9,7 +9,7 @@
 #include "statemachine/store/backlog.h"
 #include "statemachine/store/values.h"
 
-/* Values of this size go to blob files, which compactions do not rewrite. */
+/* Values of this size go to blob files, which compactions seldom rewrite. */
 #define ROCKS_BLOB_BYTES_MIN 640
 
 struct rocks;
@@ -69,6 +69,8 @@ uint64_t rocks_reserve_space(struct rocks *rocks, uint64_t kept_bytes);
 /* Flushes or compactions do not keep up, or a flush would not fit: nothing more should be written for now. */
 bool rocks_is_behind(struct rocks *rocks);
 struct store_backlog rocks_read_backlog(const struct rocks *rocks);
+/* Have compactions move the live values out of the blob files, if and as long as these hold much garbage. */
+void rocks_steer_collection(struct rocks *rocks);
 /* Have every file compacted into the next level.  False: compactions are under way, so nothing was done. */
 bool rocks_start_compaction(struct rocks *rocks);
 uint64_t rocks_measure_files(struct rocks *rocks);

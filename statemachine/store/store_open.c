@@ -127,6 +127,7 @@ void store_maintain(struct store *s)
     values_release(&s->history.values, 0);
     cache_close_iterators(s->history.cache);
     s->behind = rocks_is_behind(s->rocks);
+    rocks_steer_collection(s->rocks);
     if (s->compactions > 0) {
         s->compactions -= rocks_start_compaction(s->rocks);
     } else if (!s->held && wastes_space(s)) {

@@ -516,6 +516,11 @@ struct store_backlog rocks_read_backlog(const struct rocks *rocks)
     return (struct store_backlog){0};
 }
 
+void rocks_steer_collection(struct rocks *rocks)
+{
+    (void)rocks;
+}
+
 bool rocks_start_compaction(struct rocks *rocks)
 {
     (void)rocks;

@@ -21,6 +21,13 @@ struct store *store;
 bool compressed;
 uint64_t memory_bytes;
 
+const char *in_dir(const char *name)
+{
+    static char path[400];
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    return path;
+}
+
 struct store *open_at(const char *name, bool *clean)
 {
     char path[300];

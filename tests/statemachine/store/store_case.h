@@ -22,6 +22,8 @@ extern struct store *store;
 extern bool compressed;       /* the format of dump(); false at the start of each test */
 extern uint64_t memory_bytes; /* of open_at(); 0 at the start of each test */
 
+/* A path in `dir`; borrowed until the next call. */
+const char *in_dir(const char *name);
 /* Open or create the store `name` in `dir`; the caller closes it.  `*clean`: its content was kept. */
 struct store *open_at(const char *name, bool *clean);
 

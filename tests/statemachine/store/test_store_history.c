@@ -1,4 +1,5 @@
 /* What history costs: lookups in RocksDB, steps over deleted keys, and disk space. */
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -331,13 +332,16 @@ static void rows_that_are_put_among_deleted_ones_do_not_make_searches_pass_those
     assert_in_range(calls.skipped, 1, ROUNDS * LATE * 2);
 }
 
-static void change_rows(uint64_t rows, bool deletes)
+/* With `deletes`, one row in `survivor_every` stays, unless that is 0. */
+static void change_rows(uint64_t rows, bool deletes, uint64_t survivor_every)
 {
     struct store_key k;
     uint64_t noise[128], x = 1;
     for (uint64_t i = 0; i < rows; i++) {
         for (size_t n = 0; n < sizeof noise / sizeof noise[0]; n++)
             noise[n] = x = store_hash((struct assent_bytes){(const uint8_t *)&x, sizeof x}, 0);
+        if (deletes && survivor_every > 0 && i % survivor_every == 0)
+            continue;
         struct store_txn *txn = store_begin(store);
         if (deletes)
             assert_true(store_del(txn, STORE_AUDIT, make_key(&k, noise[0])));
@@ -350,24 +354,62 @@ static void change_rows(uint64_t rows, bool deletes)
     }
 }
 
-static void deleted_rows_give_their_disk_space_back_without_further_writes(void **state)
+enum { ROWS = 12000 };
+
+static void fill_small_store(uint64_t rows)
 {
-    (void)state;
-    enum { ROWS = 12000 };
     memory_bytes = 4 << 20;
     store_close(store, false);
     store = open_at("a", &(bool){false});
-    change_rows(ROWS, false);
+    change_rows(rows, false, 0);
+}
+
+static void expect_space_back(uint64_t survivor_every)
+{
+    fill_small_store(ROWS);
     assert_true(store_is_large(store));
     const uint64_t full = store_bytes(store);
     assert_true(full > ROWS * UINT64_C(900));
-    change_rows(ROWS, true);
+    change_rows(ROWS, true, survivor_every);
     assert_false(store_is_large(store));
     for (int polls = 0; polls < POLLS_MAX && store_bytes(store) > full / 10; polls++) {
         store_maintain(store);
         usleep(10000);
     }
     assert_in_range(store_bytes(store), 0, full / 10);
+}
+
+static void deleted_rows_give_their_disk_space_back_without_further_writes(void **state)
+{
+    (void)state;
+    expect_space_back(0);
+}
+
+static void a_few_rows_in_each_blob_file_do_not_keep_its_space(void **state)
+{
+    (void)state;
+    expect_space_back(100);
+}
+
+static void compactions_move_no_blob_while_there_is_no_garbage(void **state)
+{
+    (void)state;
+    glob_t blobs;
+    fill_small_store(ROWS);
+    assert_int_equal(glob(in_dir("a/rocksdb/*.blob"), 0, NULL, &blobs), 0);
+    store_maintain(store);
+    change_rows(ROWS / 20, false, 0); /* equal values, but a little garbage */
+    store_settle(store);
+    assert_int_equal(store_sync(store), ASSENT_OK);
+    for (int started = 0, polls = 0; started < 3; polls++) {
+        assert_true(polls < POLLS_MAX);
+        started += rocks_start_compaction(store->rocks);
+        usleep(10000);
+    }
+    assert_true(blobs.gl_pathc > 20);
+    for (size_t i = 2; i < blobs.gl_pathc; i++)
+        assert_int_equal(access(blobs.gl_pathv[i], F_OK), 0);
+    globfree(&blobs);
 }
 
 int main(void)
@@ -388,6 +430,8 @@ int main(void)
         STORE_CASE(the_front_of_a_queue_is_found_without_passing_its_deleted_rows),
         STORE_CASE(rows_that_are_put_among_deleted_ones_do_not_make_searches_pass_those_again),
         STORE_CASE(deleted_rows_give_their_disk_space_back_without_further_writes),
+        STORE_CASE(a_few_rows_in_each_blob_file_do_not_keep_its_space),
+        STORE_CASE(compactions_move_no_blob_while_there_is_no_garbage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

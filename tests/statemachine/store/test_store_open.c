@@ -17,14 +17,6 @@
 #include "statemachine/store/store_private.h"
 #include "store_case.h"
 
-/* Borrowed until the next call. */
-static const char *in_dir(const char *name)
-{
-    static char path[400];
-    snprintf(path, sizeof path, "%s/%s", dir, name);
-    return path;
-}
-
 static void reopen(bool clean, enum store_found expected)
 {
     store_close(store, clean);
