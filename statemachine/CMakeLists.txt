@@ -1,5 +1,9 @@
 add_compile_options(${ASSENT_WHOLE_COMPILE})
 
+# This thread belongs to RocksDB, like its own ones: nothing in the state machine's archive may use threads.
+add_library(assent_rocks_writer STATIC store/rocks_writer.c)
+target_link_libraries(assent_rocks_writer PRIVATE assent_pure PkgConfig::ROCKSDB Threads::Threads)
+
 add_library(assent_statemachine STATIC
     shared/apply.c
     shared/archive_lookup.c
@@ -127,4 +131,4 @@ add_library(assent_statemachine STATIC
     transactions/workflow.c)
 target_link_libraries(assent_statemachine PUBLIC assent_codec assent_chain
                       PRIVATE assent_image PkgConfig::LMDB PkgConfig::ROCKSDB PkgConfig::LIBXXHASH PkgConfig::LIBZSTD
-                              PkgConfig::NETTLE)
+                              PkgConfig::NETTLE assent_rocks_writer)

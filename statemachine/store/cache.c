@@ -264,6 +264,9 @@ void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, 
         unlink_entry(cache, e);
         e->dirty = true;
         link_entry(cache, e);
+    } else if (e->staged) {
+        e->staged = false;
+        cache->staged_bytes -= measure_entry(e);
     }
     if (value != NULL && e->value == NULL && k->seeks != NULL)
         seeks_note_key(k->seeks, key);
@@ -284,28 +287,37 @@ void cache_report_damage(const struct cache *cache, const char *why)
 
 uint64_t cache_measure_changes(const struct cache *cache)
 {
-    return cache->dirty_bytes;
+    return cache->dirty_bytes - cache->staged_bytes;
 }
 
 /* In the order of the keys, because RocksDB inserts neighbouring keys faster. */
-static void stage_keyspace(struct cache *cache, struct keyspace *keyspace, uint64_t batch_bytes)
+static void stage_keyspace(struct cache *cache, struct keyspace *keyspace)
 {
-    uint64_t left = 0;
-    struct cache_entry *e = cache_seek_entry(keyspace, (struct assent_bytes){NULL, 0}, true), *next;
-    for (; e != NULL; e = cache_step_entry(e, true), left++) {
+    struct cache_entry *e = cache_seek_entry(keyspace, (struct assent_bytes){NULL, 0}, true);
+    for (keyspace->staged_n = 0; e != NULL; e = cache_step_entry(e, true), keyspace->staged_n++) {
         rocks_stage(cache->rocks, e->key, e->value);
-        if (is_vacant(keyspace->vacancy, e->key))
-            copy_key(&keyspace->vacancy->lower, e->key);
+        e->staged = e->stored = true;
     }
-    RB_INIT(&keyspace->tree);
+}
+
+/* RocksDB has the batch now.  An entry that has changed since stays dirty, but its key is not vacant either. */
+static void clean_keyspace(struct cache *cache, struct keyspace *keyspace)
+{
     /* A large batch may displace only half of the clean entries.  Its newest ones are those of open
      * transactions, in every keyspace. */
-    const uint64_t kept = left * (cache->clean_bytes_max / 2) / (batch_bytes + 1);
-    for (e = TAILQ_FIRST(&keyspace->dirty); e != NULL; e = next, left--) {
+    uint64_t left = keyspace->staged_n;
+    const uint64_t kept = left * (cache->clean_bytes_max / 2) / (cache->staged_bytes + 1);
+    RB_INIT(&keyspace->tree);
+    for (struct cache_entry *e = TAILQ_FIRST(&keyspace->dirty), *next; e != NULL;
+         e = next, left -= left > 0) {
         next = TAILQ_NEXT(e, list);
+        e->ordered = false;
+        if (e->stored && is_vacant(keyspace->vacancy, e->key))
+            copy_key(&keyspace->vacancy->lower, e->key);
+        if (!e->staged)
+            continue;
         unlink_entry(cache, e);
-        e->dirty = e->ordered = false;
-        e->stored = true;
+        e->dirty = e->staged = false;
         /* LMDB serves the live state, and nobody looks up the keys of indexes. */
         if (left <= kept && e->key.base[0] >= KEYSPACE_HISTORY && e->value != NULL && e->value->size > 0)
             link_entry(cache, e);
@@ -314,13 +326,34 @@ static void stage_keyspace(struct cache *cache, struct keyspace *keyspace, uint6
     }
 }
 
-void cache_write_back(struct cache *cache)
+static void clean_entries(struct cache *cache)
 {
-    const uint64_t batch_bytes = cache->dirty_bytes;
     for (int i = 0; i < KEYSPACE_NR; i++)
-        stage_keyspace(cache, &cache->keyspaces[i], batch_bytes);
-    rocks_write(cache->rocks);
+        clean_keyspace(cache, &cache->keyspaces[i]);
+    cache->staged_bytes = 0;
+    cache->writes = false;
     cache->generation++;
     cache_close_iterators(cache);
     evict_entries(cache);
+}
+
+void cache_finish_write_back(struct cache *cache, bool wait)
+{
+    if (cache->writes && rocks_finish_write(cache->rocks, wait))
+        clean_entries(cache);
+}
+
+void cache_write_back(struct cache *cache, bool wait)
+{
+    cache_finish_write_back(cache, true);
+    for (int i = 0; i < KEYSPACE_NR; i++)
+        stage_keyspace(cache, &cache->keyspaces[i]);
+    cache->staged_bytes = cache->dirty_bytes;
+    cache->writes = true;
+    if (!wait) {
+        rocks_start_write(cache->rocks);
+        return;
+    }
+    rocks_write(cache->rocks);
+    clean_entries(cache);
 }

@@ -3,7 +3,7 @@
  * A key in RocksDB is one byte, its keyspace, and the key that callers use.  Changes stay here until
  * cache_write_back() writes them as one batch, so a row that changes several times within a second is written
  * once, and one that comes and goes is not written at all.  Reads see the changes, and their results are
- * cached too, absent keys included. */
+ * cached too, absent keys included.  While another thread writes a batch, its changes stay here as well. */
 #ifndef STATEMACHINE_CACHE_H
 #define STATEMACHINE_CACHE_H
 
@@ -43,8 +43,11 @@ void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, 
 /* What was read is inconsistent: see rocks_report_damage(). */
 void cache_report_damage(const struct cache *cache, const char *why) __attribute__((noreturn));
 
+/* Of those that are in no batch yet. */
 uint64_t cache_measure_changes(const struct cache *cache);
-void cache_write_back(struct cache *cache);
+/* Without `wait`, another thread writes the batch, and the next call of either function completes that. */
+void cache_write_back(struct cache *cache, bool wait);
+void cache_finish_write_back(struct cache *cache, bool wait);
 
 /* A search among the keys that begin with `prefix`: forwards for the first at or after `from`, backwards for
  * the last before it.  An empty `from` is the respective end. */

@@ -23,6 +23,7 @@ struct cache_entry {
     struct value *value; /* NULL: absent */
     TAILQ_ENTRY(cache_entry) list;
     bool dirty;
+    bool staged;  /* dirty, and unchanged since it went into the batch that is being written */
     bool stored;  /* RocksDB may have a value */
     bool ordered; /* it is in the tree */
     RB_ENTRY(cache_entry) tree;
@@ -33,6 +34,7 @@ TAILQ_HEAD(cache_list, cache_entry);
 struct keyspace {
     struct cache_list dirty;  /* those that are not in the tree come last */
     struct cache_tree tree;   /* dirty entries, added when a search needs them */
+    uint64_t staged_n;        /* entries in the last batch */
     struct cache_entry *last; /* used most recently; may be NULL */
     struct seeks *seeks;      /* NULL until the first search */
     struct vacancy *vacancy;  /* NULL until the first miss */
@@ -46,7 +48,9 @@ struct cache {
     size_t buckets_n, entries_n;
     struct cache_list clean; /* oldest first */
     uint64_t clean_bytes, clean_bytes_max, dirty_bytes;
-    uint64_t generation; /* counts the writes to RocksDB */
+    uint64_t staged_bytes; /* part of dirty_bytes */
+    bool writes;           /* a batch is being written */
+    uint64_t generation;   /* counts the writes to RocksDB */
     struct keyspace keyspaces[KEYSPACE_NR];
 };
 

@@ -18,6 +18,7 @@
 #include "common/codec/bytes.h"
 #include "common/descriptors.h"
 #include "statemachine/store/failure.h"
+#include "statemachine/store/rocks_writer.h"
 #include "statemachine/store/store.h"
 
 /* A file in the database's directory: a process has found corruption. */
@@ -70,9 +71,11 @@ struct rocks {
     rocksdb_readoptions_t *read_options;
     rocksdb_writeoptions_t *write_options;
     rocksdb_writebatch_t *batch;
-    uint64_t file_bytes;      /* the size of a memtable, and the target size of a table file */
-    uint64_t kept_bytes;      /* of the disk, for others */
-    uint64_t overdraft_bytes; /* written since a flush last fitted */
+    struct rocks_writer *writer;    /* NULL until it is needed */
+    _Atomic uint64_t writing_bytes; /* of the batch that it has */
+    uint64_t file_bytes;            /* the size of a memtable, and the target size of a table file */
+    uint64_t kept_bytes;            /* of the disk, for others */
+    uint64_t overdraft_bytes;       /* written since a flush last fitted */
     bool compactions_paused, collects;
     char path[PATH_MAX - 32];
 };
@@ -161,7 +164,7 @@ static bool lacks_space(const char *path, uint64_t bytes)
 
 static uint64_t estimate_flush(const struct rocks *rocks)
 {
-    return OPEN_BYTES + read_property(rocks, "rocksdb.cur-size-all-mem-tables");
+    return OPEN_BYTES + rocks->writing_bytes + read_property(rocks, "rocksdb.cur-size-all-mem-tables");
 }
 
 /* Level 0 and the first other level with files, which one compaction may merge completely.  After two lines
@@ -367,6 +370,7 @@ void rocks_close(struct rocks *rocks)
 {
     if (rocks == NULL)
         return;
+    rocks_writer_close(rocks->writer);
     rocksdb_close(rocks->db);
     rocksdb_readoptions_destroy(rocks->read_options);
     rocksdb_writeoptions_destroy(rocks->write_options);
@@ -519,20 +523,51 @@ void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct valu
         rocksdb_writebatch_delete(rocks->batch, (const char *)key.base, key.size);
 }
 
-void rocks_write(struct rocks *rocks)
+static size_t begin_write(struct rocks *rocks)
 {
-    char *error = NULL;
     size_t size;
     rocksdb_set_perf_level(rocksdb_disable); /* of this thread, which otherwise counts each comparison */
-    rocksdb_write(rocks->db, rocks->write_options, rocks->batch, &error);
-    check_error(rocks, "write rows", error);
     (void)rocksdb_writebatch_data(rocks->batch, &size);
     rocks->overdraft_bytes += size;
+    return size;
+}
+
+static void end_write(struct rocks *rocks, size_t size, const char *error)
+{
+    check_error(rocks, "write rows", error);
+    rocks->writing_bytes = 0;
     rocksdb_writebatch_clear(rocks->batch);
     if (size <= rocks->file_bytes / KEPT_BATCH_SHARE)
         return;
     rocksdb_writebatch_destroy(rocks->batch); /* clearing keeps its memory */
     rocks->batch = rocksdb_writebatch_create();
+}
+
+void rocks_write(struct rocks *rocks)
+{
+    char *error = NULL;
+    const size_t size = begin_write(rocks);
+    rocksdb_write(rocks->db, rocks->write_options, rocks->batch, &error);
+    end_write(rocks, size, error);
+}
+
+void rocks_start_write(struct rocks *rocks)
+{
+    if (rocks->writer == NULL)
+        rocks->writer = store_require_memory(rocks_writer_open(rocks->db, rocks->write_options));
+    rocks->writing_bytes = begin_write(rocks);
+    rocks_writer_start(rocks->writer, rocks->batch);
+}
+
+bool rocks_finish_write(struct rocks *rocks, bool wait)
+{
+    char *error;
+    if (rocks->writing_bytes == 0) /* even an empty batch has a header */
+        return true;
+    if (!rocks_writer_finish(rocks->writer, wait, &error))
+        return false;
+    end_write(rocks, rocks->writing_bytes, error);
+    return true;
 }
 
 /* After a failed flush RocksDB refuses all writes, which ends the process. */
@@ -590,7 +625,7 @@ int rocks_write_checkpoint(struct rocks *rocks, const char *path)
 bool rocks_is_behind(struct rocks *rocks)
 {
     /* After a failed flush it would never catch up.  Only a write tells the cause. */
-    if (read_property(rocks, "rocksdb.background-errors") > 0)
+    if (read_property(rocks, "rocksdb.background-errors") > 0 && rocks_finish_write(rocks, true))
         rocks_write(rocks);
     return is_overdrawn(rocks) ||
            read_property(rocks, "rocksdb.num-immutable-mem-table") >= UNFLUSHED_MEMTABLES_MAX ||

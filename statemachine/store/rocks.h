@@ -55,6 +55,10 @@ void rocks_report_damage(const struct rocks *rocks, const char *why) __attribute
 /* Add a change to the batch; `value` NULL deletes. */
 void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value);
 void rocks_write(struct rocks *rocks);
+/* The same on another thread.  Reads see all of the batch or none of it.  No other batch may be staged until
+ * rocks_finish_write() has returned true, which says that they see it. */
+void rocks_start_write(struct rocks *rocks);
+bool rocks_finish_write(struct rocks *rocks, bool wait);
 
 /* Begin to make what was written durable, if the disk has the space. */
 void rocks_start_flush(struct rocks *rocks);

@@ -123,18 +123,24 @@ struct store_txn *store_begin(struct store *store)
     return &store->writer;
 }
 
-void store_settle(struct store *store)
+void store_write_back(struct store *store, bool wait)
 {
-    assert(!store->writing);
-    if (!store->unsettled)
-        return;
     assert(!store->held);
     if (PLANTED(INDEX_APART)) {
-        store_write_batch(store);
+        store_write_batch(store, true);
         (void)store_sync(store);
     }
     place_write(&store->writer);
-    store_write_batch(store);
+    store_write_batch(store, wait);
+}
+
+void store_settle(struct store *store)
+{
+    assert(!store->writing);
+    if (store->unsettled)
+        store_write_back(store, true);
+    else
+        cache_finish_write_back(store->history.cache, true);
 }
 
 struct store_txn *store_newest(struct store *store)

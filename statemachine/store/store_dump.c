@@ -420,7 +420,7 @@ int store_restore(struct store *store, const char *path, char *err, size_t err_s
         store_wipe(store);
         s.store = store;
         if (load_body(&s, h) == ASSENT_OK && check_place(&s, store, h) == ASSENT_OK) {
-            store_write_batch(store); /* from now on it is a state */
+            store_write_batch(store, true); /* from now on it is a state */
             const int code = store_sync(store);
             if (code != ASSENT_OK)
                 spoil(&s, code, "the restored state cannot be written");

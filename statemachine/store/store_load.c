@@ -94,7 +94,7 @@ static int verify_rows(struct loader *l, bool all, char *err, size_t err_size)
     s->history.totals.bytes = all ? l->found.bytes : l->counters.bytes;
     s->history.totals.deleted_bytes = l->counters.deleted_bytes;
     if (!current) {
-        store_write_batch(s);
+        store_write_batch(s, true);
         rocks_start_flush(s->rocks);
     }
     return ASSENT_OK;

@@ -16,7 +16,7 @@
 
 /* Shares of the memory option, as divisors.  RocksDB takes the rest. */
 #define CLEAN_SHARE 128  /* unchanged entries of the cache */
-#define BATCH_SHARE 1024 /* changed ones, until they are written: the event loop does that in one piece */
+#define BATCH_SHARE 1024 /* changed ones, until they are written: the event loop sorts them in one piece */
 #define BUSY_SHARE  64   /* the same if they come from fewer than BATCH_COMMITS_MIN commits */
 #define HELD_SHARE  16   /* the same while a checkpoint is taken */
 /* A transaction changes its rows in a few successive commits, however large load makes these.  A batch that
@@ -40,13 +40,13 @@ static uint64_t measure_changes(const struct store *s)
     return cache_measure_changes(s->history.cache) + recent_measure_rows(s->recent);
 }
 
-static void write_changes(struct store *s)
+static void write_changes(struct store *s, bool wait)
 {
     recent_write_back(s->recent, &s->history.values);
-    cache_write_back(s->history.cache);
+    cache_write_back(s->history.cache, wait);
 }
 
-void store_write_batch(struct store *s)
+void store_write_batch(struct store *s, bool wait)
 {
     struct value *counters = value_create(&s->history.values, TOTALS_COUNTERS_BYTES);
     struct value *sums = value_create(&s->history.values, TOTALS_SUMS_BYTES);
@@ -54,11 +54,12 @@ void store_write_batch(struct store *s)
     totals_encode_sums(&s->history.totals, s->writer.place.index, s->writer.digest, sums->bytes);
     cache_set(s->history.cache, KEYSPACE_COUNTERS, bytes_of("totals"), counters, true);
     cache_set(s->history.cache, KEYSPACE_SUMS, bytes_of("totals"), sums, true);
-    write_changes(s);
+    const bool flushes = s->changes - s->changes_flushed >= FLUSH_CHANGES_MAX;
+    write_changes(s, wait || flushes);
     s->unsettled = false;
     s->changes_settled = s->changes;
     s->commits_unsettled = 0;
-    if (s->changes - s->changes_flushed >= FLUSH_CHANGES_MAX) {
+    if (flushes) {
         s->changes_flushed = s->changes;
         rocks_start_flush(s->rocks);
     }
@@ -74,7 +75,7 @@ void store_write_partial_batch(struct store *s)
 {
     if (!exceeds_share(s, BATCH_SHARE))
         return;
-    write_changes(s);
+    write_changes(s, true);
     if (rocks_is_behind(s->rocks))
         (void)rocks_flush(s->rocks); /* a failure also fails the next write */
 }
@@ -84,9 +85,10 @@ void store_commit(struct store_txn *txn)
     struct store *s = txn->store;
     assert(txn->write && s->writing);
     s->writing = false;
+    cache_finish_write_back(s->history.cache, false);
     const unsigned share = ++s->commits_unsettled < BATCH_COMMITS_MIN ? BUSY_SHARE : BATCH_SHARE;
     if (!s->held && (exceeds_share(s, share) || s->changes - s->changes_settled >= BATCH_CHANGES_MAX))
-        store_settle(s);
+        store_write_back(s, false);
 }
 
 bool store_is_behind(struct store *s)
@@ -125,6 +127,7 @@ void store_maintain(struct store *s)
 {
     assert(!s->writing);
     values_release(&s->history.values, 0);
+    cache_finish_write_back(s->history.cache, false);
     cache_close_iterators(s->history.cache);
     s->behind = rocks_is_behind(s->rocks);
     rocks_steer_collection(s->rocks);

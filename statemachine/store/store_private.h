@@ -68,7 +68,9 @@ int store_load(struct store *store, bool verify, enum store_found *found, char *
 
 /* store_open.c */
 /* Write all changes as one batch, with the totals that mark the database as a complete state. */
-void store_write_batch(struct store *store);
+void store_write_batch(struct store *store, bool wait);
+/* The same with the applied index.  Without `wait`, another thread completes either. */
+void store_write_back(struct store *store, bool wait);
 /* While an image is loaded: write a batch without the totals if enough has gathered.  May wait. */
 void store_write_partial_batch(struct store *store);
 

@@ -330,6 +330,9 @@ uint64_t live_measure_file(const struct live *live)
 struct rocks {
     const char *dir;
     struct tree *root;
+    struct tree *staged; /* what the batch makes of it, if `has_batch` */
+    bool has_batch;
+    uint32_t polls;
 };
 
 struct rocks_snapshot {
@@ -348,14 +351,16 @@ int rocks_open(struct rocks **out, const char *dir, uint64_t memory_bytes, char 
     const struct kept *there = *kept_slot(dir);
     *out = malloc(sizeof **out);
     assert(*out != NULL);
-    **out = (struct rocks){dir, there != NULL ? own(there->root) : NULL};
+    **out = (struct rocks){.dir = dir, .root = there != NULL ? own(there->root) : NULL};
     return ASSENT_OK;
 }
 
 void rocks_close(struct rocks *rocks)
 {
-    if (rocks != NULL)
+    if (rocks != NULL) {
         disown(rocks->root);
+        disown(rocks->staged);
+    }
     free(rocks);
 }
 
@@ -447,18 +452,38 @@ void rocks_report_damage(const struct rocks *rocks, const char *why)
     store_give_up(why);
 }
 
-/* Nothing reads or crashes between the changes of a batch. */
 void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value)
 {
+    if (!rocks->has_batch)
+        rocks->staged = own(rocks->root);
+    rocks->has_batch = true;
     if (value != NULL)
-        rocks->root = insert(rocks->root, leaf(key, value_bytes(value)));
-    else if (find(rocks->root, key) != NULL)
-        rocks->root = without(rocks->root, key);
+        rocks->staged = insert(rocks->staged, leaf(key, value_bytes(value)));
+    else if (find(rocks->staged, key) != NULL)
+        rocks->staged = without(rocks->staged, key);
 }
 
 void rocks_write(struct rocks *rocks)
 {
-    (void)rocks;
+    if (!rocks->has_batch)
+        return;
+    disown(rocks->root);
+    rocks->root = rocks->staged;
+    rocks->staged = NULL;
+    rocks->has_batch = false;
+}
+
+void rocks_start_write(struct rocks *rocks)
+{
+    rocks->polls = 0;
+}
+
+/* For some commits the batch is invisible, and for some more the cache does not know that it is visible. */
+bool rocks_finish_write(struct rocks *rocks, bool wait)
+{
+    if (wait || ++rocks->polls >= 2)
+        rocks_write(rocks);
+    return wait || rocks->polls >= 4;
 }
 
 void rocks_start_flush(struct rocks *rocks)

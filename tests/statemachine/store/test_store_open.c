@@ -200,7 +200,7 @@ static void a_state_in_an_unknown_form_is_built_anew(void **state)
     struct store_txn *txn = store_begin(store);
     store_put_noted(txn, STORE_META, bytes_of("place"), bytes_of("in another form"));
     store_commit(txn);
-    store_write_batch(store);
+    store_write_batch(store, true);
     reopen(true, STORE_FOUND_OLDER);
 }
 
