@@ -190,6 +190,16 @@ step-chain: programs ## kill Spring, Django and FastAPI services with steps, the
 	@tests/java/java.py $(RELEASE) build/java chain steps
 	@tests/java/java.py $(RELEASE) build/java callers
 
+.PHONY: broker-sagas bench-broker-sagas
+broker-sagas: programs ## run 10,000 sagas over Kafka and RabbitMQ, and kill consumers, brokers and the leader (minutes)
+	@deploy/setup.sh integration
+	@tests/java/java.py $(RELEASE) build/java brokers 10000
+
+bench-broker-sagas: programs ## compare a saga over Kafka and RabbitMQ with the same saga over HTTP (BENCH_SECONDS=30 each)
+	@deploy/setup.sh integration
+	@tests/python/environment.sh $(RELEASE)
+	@$(RELEASE)/python/venv/bin/python tests/bench/broker_sagas.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
+
 bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)
 

@@ -5,6 +5,7 @@
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE chain steps               kills services with steps, and the leader; see chain/steps.py
     java.py BUILD CACHE callers [CALLER...]       kills shops whose own commit decides; see chain/callers.py
+    java.py BUILD CACHE brokers [ORDERS]          follows docs/tutorial/brokers.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
@@ -29,8 +30,10 @@ SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
 from bench.bench import install_old_library, run_comparisons  # noqa: E402
+from brokers import SYSTEM_MODULES, Kafka, RabbitMq  # noqa: E402
 from chain.callers import run_callers  # noqa: E402
 from chain.chain import run_chain  # noqa: E402
+from chain.orders import run_orders  # noqa: E402
 from chain.steps import run_step_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
@@ -77,12 +80,16 @@ def compile_tests(cache, folder, boot=BOOT, project=HERE):
         return ":".join(shutil.copy(entry, jars) if "/repository/assent/" in entry else entry for entry in entries)
 
 
-def build_class_path(cache, folder, boot, project):
-    """Installs the jars and compiles the tests if their sources have changed."""
+def install_library(cache, folder):
     if not is_current(cache / "installed", digest_library()):
         copy_library(folder / "library")
         subprocess.run(["mvn", "-B", "-q", "-f", folder / "library", "install"], check=True)
         (cache / "installed").write_text(digest_library())
+
+
+def build_class_path(cache, folder, boot, project):
+    """Installs the jars and compiles the tests if their sources have changed."""
+    install_library(cache, folder)
     home = cache / f"{'boot' if project == HERE else project.name}-{boot}"
     home.mkdir(exist_ok=True)
     poms = digest(project / "pom.xml", *sorted(LIBRARY.glob("**/pom.xml")))
@@ -268,9 +275,43 @@ def run_tutorial(build, cache, folder, _):
         (cache / "installed").write_text(digest_library())
 
 
+def run_brokers(build, cache, folder, arguments):
+    """Maven and pip run first, because the brokers get no network."""
+    project, page = folder / "project", (SOURCES / "docs/tutorial/brokers.md").read_text(encoding="utf-8")
+    (folder / "modules").mkdir()
+    (folder / "modules/pika").symlink_to(f"{SYSTEM_MODULES}/pika")
+    project.mkdir()
+    (project / "pom.xml").write_text(re.findall(r"```xml\n(.*?)```", page, re.DOTALL)[0], encoding="utf-8")
+    with lock_repository(cache):
+        install_library(cache, folder)
+        subprocess.run(["mvn", "-B", "-q", "dependency:copy-dependencies"], cwd=project, check=True)
+    subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
+    kafka, rabbit = Kafka(build), RabbitMq()
+    isolate_network()
+    with Servers(build, folder) as servers, kafka, rabbit:
+        servers.start_databases()
+        servers.start_cluster(3)
+        kafka.create_topic("stock")
+        rabbit.create_queue("payments")
+        servers.cluster.call("POST", "/resource/events", kafka.resource)
+        servers.cluster.call("POST", "/resource/rabbit", rabbit.resource)
+        environment = {**os.environ, "BANK_PASSWORD": PASSWORD, "AMQP_URL": rabbit.url,
+                       "JAVA_TOOL_OPTIONS": " ".join(QUICK_START), "PATH": f"{build}/python/venv/bin:{os.environ['PATH']}",
+                       "PYTHONPATH": f"{SOURCES}/client/python:{folder}/modules",
+                       "SPRING_KAFKA_CONSUMER_PROPERTIES_SESSION_TIMEOUT_MS": "6000"}
+        compile_stock = ("javac -proc:none -parameters -cp 'target/dependency/*' -d target/classes src/main/java/stock/Stock.java"
+                         " && cp src/main/resources/* target/classes")
+        replacements = {":8080": f":{servers.cluster.nodes[0].ports['http']}", ":5432": f":{servers.postgresql.port}",
+                        ":9092": f":{kafka.port}", "pip install": "true",
+                        "mvn -q compile dependency:copy-dependencies": compile_stock}
+        assert follow_page("brokers.md", servers, project, replacements, environment)[0] == "40"
+        assert servers.psql("select stock from item") == "4"
+        run_orders(servers, [kafka, rabbit], project, environment, int(arguments[0]) if arguments else 300)
+
+
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "steps": run_steps, "callers": start_callers, "benchmark": run_benchmark, "bench": run_bench}
+             "brokers": run_brokers, "steps": run_steps, "callers": start_callers, "benchmark": run_benchmark, "bench": run_bench}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"
