@@ -201,7 +201,8 @@ const struct option_def config_options[] = {
     {OPTIONS_LIMITS, "http-connections", UINT(http_connections), "4096", 1, 100000, NULL,
      "Maximum open HTTP connections."},
     {OPTIONS_LIMITS, "http-threads", UINT(http_threads), NULL, 0, 64, NULL,
-     "Threads for HTTP's sockets and TLS; 0: the event loop does that work. Default: 0 with fewer than 4 "
+     "Threads for HTTP's sockets, TLS and parsing; 0: the event loop does that work. Default: 0 with fewer "
+     "than 4 "
      "available cores, else half of them, at most 4."},
     {OPTIONS_LIMITS, "http-idle-s", UINT(http_idle_s), "75", 1, 86400, "s",
      "Close an HTTP connection that has been idle this long."},

@@ -230,7 +230,7 @@ int certificates_open(struct certificates **out, struct node *node, char *err, s
         free(all);
         return ASSENT_INVALID;
     }
-    all->sessions = tls_sessions_open(node, all->now.doors);
+    all->sessions = tls_sessions_open(node, node->loop, all->now.doors);
     uv_timer_init(node->loop, &all->timer);
     all->timer.data = all;
     uv_timer_start(&all->timer, on_timer, LOOK_MS, LOOK_MS);

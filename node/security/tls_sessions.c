@@ -106,29 +106,16 @@ void tls_sessions_remove(struct tls_sessions_entry *entry)
     entry->session = NULL;
 }
 
-static struct tls_sessions *open_set(struct node *node, uv_loop_t *loop, struct tls_identity *identity)
+struct tls_sessions *tls_sessions_open(struct node *node, uv_loop_t *loop, struct tls_identity *identity)
 {
     struct tls_sessions *all = calloc(1, sizeof *all);
     if (all == NULL)
         abort();
     all->node = node;
     all->identity = identity;
-    all->first = all;
+    all->first = node->certificates != NULL ? certificates_sessions(node->certificates) : all;
     uv_timer_init(loop, &all->timer);
     all->timer.data = all;
-    return all;
-}
-
-struct tls_sessions *tls_sessions_open(struct node *node, struct tls_identity *identity)
-{
-    return open_set(node, node->loop, identity);
-}
-
-struct tls_sessions *tls_sessions_open_on(struct tls_sessions *first, uv_loop_t *loop,
-                                          struct tls_identity *identity)
-{
-    struct tls_sessions *all = open_set(first->node, loop, identity);
-    all->first = first;
     return all;
 }
 

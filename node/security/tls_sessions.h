@@ -22,11 +22,9 @@ struct tls_sessions_entry {
     int fd;
 };
 
-/* The set of the node's loop.  Borrows `identity`, the one that new connections get, until it has another. */
-struct tls_sessions *tls_sessions_open(struct node *node, struct tls_identity *identity);
-/* A further set, on any loop.  It shares the rate limit of the log with `first`, which must outlive it. */
-struct tls_sessions *tls_sessions_open_on(struct tls_sessions *first, uv_loop_t *loop,
-                                          struct tls_identity *identity);
+/* Borrows `identity`, the one that new connections get, until it has another.  The first set is that of the
+ * node's certificates; it must outlive the others, which share its rate limit for the log. */
+struct tls_sessions *tls_sessions_open(struct node *node, uv_loop_t *loop, struct tls_identity *identity);
 /* Frees while the loop runs empty.  Entries may still be removed afterwards. */
 void tls_sessions_close(struct tls_sessions *sessions);
 /* New connections get this identity from now on; borrowed. */

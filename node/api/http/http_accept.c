@@ -86,6 +86,7 @@ void http_free_connection(void *connection)
         http_refill_spare_fds(http);
     tls_identity_unref(c->identity);
     free(c->shown);
+    free(c->previous);
     free(c);
 }
 

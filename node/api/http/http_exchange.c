@@ -56,6 +56,7 @@ void http_recycle_exchange(void *exchange)
     struct exchange *ex = exchange;
     struct response *r = &ex->request.response;
     assert(!ex->holds);
+    assert(!ex->decoded);
     free(r->location);
     r->location = NULL;
     if (ex->console != NULL) /* the client was gone before it was sent */
@@ -188,6 +189,22 @@ static void describe_request(struct exchange *ex, const char *method)
     http_connection_phase(ex->connection, 0);
 }
 
+/* Only the loop can log a request in.  So assume that it is from whoever made the last one on this connection;
+ * http_run_request() verifies that.  No JSON is parsed here before a connection has logged in. */
+static void decode_ahead(struct exchange *ex)
+{
+    const struct connection *c = ex->connection;
+    struct principal *p = &ex->request.principal;
+    if (c->previous == NULL)
+        return;
+    if (!ex->judged)
+        *p = *c->previous;
+    ex->decoded =
+        request_decode_ahead(&ex->request, ex->http->node, &ex->input, c->level, &ex->thread->decoder);
+    if (!ex->judged)
+        p->anonymous = p->known = false;
+}
+
 /* ---- what MHD calls ---- */
 
 /* The request line is complete: what it returns is `*context` of the calls below. */
@@ -236,8 +253,11 @@ enum MHD_Result http_on_request(void *cls, struct MHD_Connection *mhd, const cha
         if (t->pooled)
             return MHD_YES;
     }
-    if (ex->phase == PHASE_RECEIVED && !http_call_step(ex, http_run_request))
-        return MHD_YES;
+    if (ex->phase == PHASE_RECEIVED) {
+        decode_ahead(ex);
+        if (!http_call_step(ex, http_run_request))
+            return MHD_YES;
+    }
     return ex->phase == PHASE_ANSWERED ? http_send_response(ex) : MHD_YES;
 }
 

@@ -22,7 +22,6 @@ static struct request_buffer get_buffer(const struct exchange *ex)
     return (struct request_buffer){ex->client, ex->identity, ex->body_held};
 }
 
-/* Is there room for `size` bytes as the body of `ex`, beside all others?  A single one always fits. */
 bool http_fits(const struct exchange *ex, uint64_t size)
 {
     const struct http *http = ex->http;
@@ -31,7 +30,6 @@ bool http_fits(const struct exchange *ex, uint64_t size)
            request_fits_listener(http->node, http->bodies_held, &buffer, counted(size));
 }
 
-/* May its client hold `size` bytes as the body of `ex`, beside all others?  Else `quota` is set. */
 bool http_grants(struct exchange *ex, uint64_t size)
 {
     const struct request_buffer buffer = get_buffer(ex);
@@ -40,7 +38,6 @@ bool http_grants(struct exchange *ex, uint64_t size)
     return ex->quota == NULL;
 }
 
-/* The body of `ex` takes `size` bytes from now on. */
 void http_hold(struct exchange *ex, uint64_t size)
 {
     struct request_buffer buffer = get_buffer(ex);

@@ -111,6 +111,7 @@ bool http_start_pool(struct http *http)
     while (http->threads < MAX(size, 1)) {
         struct http_thread *t = &http->thread[http->threads++];
         t->http = http;
+        request_init_decoder(&t->decoder);
         t->loop = http->node->loop;
         if ((size > 0 && !open_loop(t)) || !http_start_daemons(t) || (size > 0 && !start_thread(t)))
             return false;

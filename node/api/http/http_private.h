@@ -2,7 +2,7 @@
  *
  *   a thread (http_thread.c, http_exchange.c)           the node's loop (http_accept.c, http_steps.c)
  *                                              <------  accepts and counts the connection
- *   TLS, headers, framing, a small body        ------>  login, limits; decodes and runs the request
+ *   TLS, headers, a small body and its JSON    ------>  login, limits; runs the request
  *   builds and sends the response              <------  the request is done
  *   the connection has closed                  ------>  counts and frees it
  *
@@ -48,10 +48,7 @@ enum phase {
     PHASE_ANSWERED, /* the response is complete */
 };
 
-struct connection;
 struct exchange;
-struct http_thread;
-struct listener;
 
 /* Runs on the node's loop.  False: it has not finished, and http_resume() follows. */
 typedef bool (*http_step_fn)(struct exchange *ex);
@@ -69,6 +66,7 @@ struct exchange {
     bool suspended;        /* the thread's own: the loop has the exchange */
     bool busy, completed;  /* the loop's own: request.c has not let go; MHD has */
     bool judged;           /* by its head */
+    bool decoded;          /* by request_decode_ahead() */
     bool holds;            /* something of the node's, which only the loop can release */
     struct exchange *next; /* free, or done */
     struct request_input input;
@@ -109,6 +107,8 @@ struct connection {
     struct client *client;         /* NULL: not counted */
     struct tls_session *tls;       /* NULL: plain */
     struct principal *shown;       /* whom its certificate proves; NULL: not asked yet */
+    struct principal *previous;    /* who made its last request, if logged in and in a pool; else NULL */
+    uint32_t level;                /* the feature level at that request */
     char peer[ADDRESS_TEXT_MAX];   /* "ip:port" */
     bool reserved;                 /* came when all others were taken: for health checks only */
     uint64_t since_ms;             /* start of what it does now */
@@ -145,6 +145,7 @@ struct http_thread {
     struct MHD_Daemon *daemon[HTTP_LISTENERS_MAX]; /* by listener */
     uv_poll_t poll[HTTP_LISTENERS_MAX];
     struct tls tls;
+    struct request_decoder decoder;
     uv_timer_t sweep;
     uv_timer_t again;    /* runs MHD once more, when it waits for a handshake */
     uint64_t steps;      /* requests that were begun, continued or resumed */

@@ -50,6 +50,30 @@ void http_release_exchange(void *exchange)
     release_if_unused(ex);
 }
 
+/* ---- requests that a thread has decoded ---- */
+
+static void drop_decoded(struct exchange *ex)
+{
+    if (ex->decoded)
+        request_drop_decoded(&ex->request);
+    ex->decoded = false;
+}
+
+/* Drop what was decoded for somebody else, and record what to assume for the next request. */
+static void verify_assumption(struct exchange *ex)
+{
+    struct connection *c = ex->connection;
+    const struct principal *p = &ex->request.principal;
+    c->level = upgrade_level(&ex->http->node->upgrade);
+    if (c->previous != NULL && principal_acts_alike(c->previous, p))
+        return;
+    drop_decoded(ex);
+    free(c->previous);
+    c->previous = ex->thread->pooled && (p->anonymous || p->known) ? malloc(sizeof *p) : NULL;
+    if (c->previous != NULL)
+        *c->previous = *p;
+}
+
 /* ---- responses ---- */
 
 /* A small response holds nothing while it is sent.  That saves a message, and the client's next request
@@ -70,6 +94,7 @@ static bool refuse_with_status(struct exchange *ex, int code, int http_status, c
 {
     struct response *r = &ex->request.response;
     struct node *node = ex->http->node;
+    drop_decoded(ex);
     r->aged = false;
     r->allow[0] = 0;
     r->index = node->applied_index;
@@ -171,11 +196,16 @@ bool http_run_request(struct exchange *ex)
         return refuse_at_limit(ex, NULL);
     if (ex->body.overflow)
         return refuse(ex, ASSENT_TOO_LARGE, NULL);
-    if (http_console(ex))
+    verify_assumption(ex);
+    if (!ex->decoded && http_console(ex))
         return finish_response(ex);
     ex->phase = PHASE_RUNNING;
     ex->busy = true;
-    request_start(&ex->request, ex->http->node, &ex->input, on_done, on_idle);
+    if (ex->decoded)
+        request_start_decoded(&ex->request, &ex->input, on_done, on_idle);
+    else
+        request_start(&ex->request, ex->http->node, &ex->input, on_done, on_idle);
+    ex->decoded = false;
     if (ex->phase == PHASE_ANSWERED)
         return admit_response(ex);
     ex->phase = PHASE_WAITING;

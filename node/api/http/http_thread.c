@@ -9,7 +9,6 @@
 #include "common/tls/tls_identity.h"
 #include "node/api/http/http_private.h"
 #include "node/replica/context.h"
-#include "node/security/certificates.h"
 #include "node/security/tls_sessions.h"
 
 /* How often slow connections are looked for. */
@@ -202,8 +201,7 @@ bool http_start_daemons(struct http_thread *t)
     t->sweep.data = t->again.data = t;
     uv_timer_start(&t->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
     if (http->identity != NULL)
-        t->tls.sessions =
-            tls_sessions_open_on(certificates_sessions(http->node->certificates), t->loop, http->identity);
+        t->tls.sessions = tls_sessions_open(http->node, t->loop, http->identity);
     for (uint32_t i = 0; i < http->listeners; i++) {
         t->daemon[i] = start_daemon(t);
         const union MHD_DaemonInfo *info =
@@ -225,6 +223,7 @@ void http_stop_daemons(struct http_thread *t)
     }
     if (t->tls.sessions != NULL)
         tls_sessions_close(t->tls.sessions);
+    request_close_decoder(&t->decoder);
     http_close_handle(t->http, &t->sweep);
     http_close_handle(t->http, &t->again);
 }

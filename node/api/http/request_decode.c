@@ -125,7 +125,7 @@ static void trace_default(struct request *r, struct arguments *a, const struct r
         !arguments_default(a, "traceparent", bytes_of(parent)))
         return;
     const char *state = input->header(input->headers, "tracestate");
-    if (state != NULL && trace_state_valid(bytes_of(state)) && upgrade_level(&r->node->upgrade) >= 4)
+    if (state != NULL && trace_state_valid(bytes_of(state)) && r->level >= 4)
         (void)arguments_default(a, "tracestate", bytes_of(state));
 }
 

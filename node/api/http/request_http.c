@@ -106,15 +106,33 @@ static void request_decoded(struct request *r, int status, const char *why)
     request_end(r, status, bytes_of(why));
 }
 
+void request_init_decoder(struct request_decoder *d)
+{
+    arguments_init(&d->arguments);
+    codec_writer_init(&d->writer);
+    codec_arena_init(&d->arena);
+}
+
+void request_close_decoder(struct request_decoder *d)
+{
+    arguments_close(&d->arguments); /* `why` stays */
+    codec_writer_close(&d->writer);
+    codec_arena_close(&d->arena);
+}
+
+static int decode_with(struct request_decoder *d, struct request *r, const struct request_input *input)
+{
+    r->tools = (struct request_tools){&d->arguments, d->arguments.why, &d->writer, &d->arena};
+    return request_decode(r, input);
+}
+
 struct decoding {
     struct worker_job job;
     struct request *request;
     struct request_input input;
     uint64_t limit_us; /* of uv_hrtime() */
     int status;
-    struct arguments arguments;
-    struct codec_writer writer;
-    struct codec_arena arena;
+    struct request_decoder decoder;
 };
 
 static bool request_is_large(const struct request *r, const struct request_input *input)
@@ -140,14 +158,9 @@ static void decode(struct worker_job *job)
         d->status = ASSENT_TIMEOUT;
         return;
     }
-    arguments_init(&d->arguments);
-    codec_writer_init(&d->writer);
-    codec_arena_init(&d->arena);
-    r->tools = (struct request_tools){&d->arguments, d->arguments.why, &d->writer, &d->arena};
-    d->status = request_decode(r, &d->input);
-    arguments_close(&d->arguments); /* `why` stays */
-    codec_writer_close(&d->writer);
-    codec_arena_close(&d->arena);
+    request_init_decoder(&d->decoder);
+    d->status = decode_with(&d->decoder, r, &d->input);
+    request_close_decoder(&d->decoder);
 }
 
 static void on_decoded(struct worker_job *job)
@@ -155,7 +168,7 @@ static void on_decoded(struct worker_job *job)
     struct decoding *d = (struct decoding *)job;
     struct request *r = d->request;
     set_loop_tools(r);
-    request_decoded(r, job->ran ? d->status : ASSENT_SHUTDOWN, d->arguments.why);
+    request_decoded(r, job->ran ? d->status : ASSENT_SHUTDOWN, d->decoder.arguments.why);
     free(d);
 }
 
@@ -178,16 +191,21 @@ static int request_decode_later(struct request *r, const struct request_input *i
     return r->node->state == NODE_RUNNING ? ASSENT_NOMEM : ASSENT_SHUTDOWN;
 }
 
-void request_start(struct request *r, struct node *node, const struct request_input *input,
-                   request_done_cb done, request_idle_cb idle)
+static void attach_input(struct request *r, const struct request_input *input)
 {
     static const struct request_format format = {request_answer, response_error, write_redirect,
                                                  count_request};
-    request_prepare(r, node, NULL, NULL, done, idle);
-    set_loop_tools(r);
     r->format = &format;
     r->never_forward = input->never_forward;
     r->uri = input->uri;
+}
+
+void request_start(struct request *r, struct node *node, const struct request_input *input,
+                   request_done_cb done, request_idle_cb idle)
+{
+    request_prepare(r, node, NULL, NULL, done, idle);
+    set_loop_tools(r);
+    attach_input(r, input);
     int status =
         cluster_check_request(node, input->cluster, input->generation, r->tools.why, ARGUMENT_WHY_MAX);
     if (status != ASSENT_OK || !request_is_large(r, input)) {
@@ -197,4 +215,54 @@ void request_start(struct request *r, struct node *node, const struct request_in
     status = request_decode_later(r, input);
     if (status != ASSENT_OK)
         request_decoded(r, status, "");
+}
+
+/* ---- decoding ahead of the loop ---- */
+
+bool request_decode_ahead(struct request *r, struct node *node, const struct request_input *input,
+                          uint32_t level, struct request_decoder *d)
+{
+    struct assent_bytes path, query;
+    struct route_match match;
+    request_reset(r, node, NULL, NULL);
+    attach_input(r, input);
+    r->level = level;
+    r->started_ms = uv_hrtime() / 1000000;
+    request_split(r, &path, &query);
+    if (input->body.size > REQUEST_LARGE_BYTES || request_door_of(r, input, path) != NULL ||
+        route_find(input->method, path, &match) != ASSENT_OK ||
+        (match.route->kind != ROUTE_COMMAND && match.route->kind != ROUTE_QUERY))
+        return false;
+    if (decode_with(d, r, input) == ASSENT_OK)
+        return true;
+    request_drop_decoded(r);
+    return false;
+}
+
+void request_drop_decoded(struct request *r)
+{
+    if (r->bytes != r->small)
+        free(r->bytes);
+    r->bytes = NULL;
+    free(r->door); /* of wait_begin() */
+    r->door = NULL;
+}
+
+void request_start_decoded(struct request *r, const struct request_input *input, request_done_cb done,
+                           request_idle_cb idle)
+{
+    struct node *node = r->node;
+    set_loop_tools(r);
+    if (r->level != upgrade_level(&node->upgrade) ||
+        cluster_check_request(node, input->cluster, input->generation, r->tools.why, ARGUMENT_WHY_MAX) !=
+            ASSENT_OK) {
+        request_drop_decoded(r);
+        request_start(r, node, input, done, idle);
+        return;
+    }
+    r->done = done;
+    r->idle = idle;
+    r->started_ms = uv_now(node->loop);
+    r->started_us = uv_hrtime() / 1000;
+    request_begin(r);
 }

@@ -62,6 +62,25 @@ struct http_requests {
 void request_start(struct request *r, struct node *node, const struct request_input *input,
                    request_done_cb done, request_idle_cb idle);
 
+/* What decoding needs on another thread than the loop. */
+struct request_decoder {
+    struct arguments arguments;
+    struct codec_writer writer;
+    struct codec_arena arena;
+};
+void request_init_decoder(struct request_decoder *d);
+void request_close_decoder(struct request_decoder *d);
+
+/* On any thread: decode a small command or query for `r->principal` and the feature level `level`.  It changes
+ * nothing outside `r`.  False: that is left to request_start(), as is every refusal.  True: one of the next two
+ * follows on the loop. */
+bool request_decode_ahead(struct request *r, struct node *node, const struct request_input *input,
+                          uint32_t level, struct request_decoder *d);
+/* As request_start().  The principal must act like the one that was assumed. */
+void request_start_decoded(struct request *r, const struct request_input *input, request_done_cb done,
+                           request_idle_cb idle);
+void request_drop_decoded(struct request *r);
+
 /* The answer in the native envelope: fills the response, which is TOO_LARGE when the data do
  * not fit. */
 void request_answer(struct request *r, const struct codec_node *data);

@@ -604,8 +604,7 @@ void request_end(struct request *r, int code, struct assent_bytes detail)
     finish(r);
 }
 
-void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
-                     request_done_cb done, request_idle_cb idle)
+void request_reset(struct request *r, struct node *node, request_done_cb done, request_idle_cb idle)
 {
     struct requests *rs = node->requests;
     r->node = node;
@@ -621,16 +620,24 @@ void request_prepare(struct request *r, struct node *node, const struct request_
     r->result = r->detail = nothing;
     r->route = NULL;
     r->format = NULL;
-    r->face = face;
-    r->door = door;
+    r->face = NULL;
+    r->door = NULL;
     r->special = 0;
     r->member = 0;
-    r->level = upgrade_level(&node->upgrade);
-    r->started_ms = uv_now(node->loop);
-    r->started_us = uv_hrtime() / 1000;
     r->response.placed = r->response.aged = r->response.retry_later = false;
     r->response.allow[0] = 0;
     r->response.location = NULL;
     r->response.file = NULL;
     r->response.stream = NULL;
+}
+
+void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
+                     request_done_cb done, request_idle_cb idle)
+{
+    request_reset(r, node, done, idle);
+    r->face = face;
+    r->door = door;
+    r->level = upgrade_level(&node->upgrade);
+    r->started_ms = uv_now(node->loop);
+    r->started_us = uv_hrtime() / 1000;
 }

@@ -199,6 +199,8 @@ void requests_shutdown(struct requests *rs);
  * the first step with request_step(), and begin. */
 void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
                      request_done_cb done, request_idle_cb idle);
+/* The part of request_prepare() that any thread may do: all but `level` and the times. */
+void request_reset(struct request *r, struct node *node, request_done_cb done, request_idle_cb idle);
 void request_begin(struct request *r);
 /* End a request that has not begun: with an error, or with the response that it holds (ASSENT_OK). */
 void request_end(struct request *r, int code, struct assent_bytes detail);

@@ -69,6 +69,19 @@ bool principal_sees_sealed(const struct principal *p, struct assent_bytes bytes,
     return principal_role(p, REACH_NAMESPACE, ns) >= ROLE_CLIENT;
 }
 
+bool principal_acts_alike(const struct principal *a, const struct principal *b)
+{
+    if (a->anonymous != b->anonymous || a->known != b->known)
+        return false;
+    bool alike = a->grants == b->grants && strcmp(a->name, b->name) == 0;
+    for (uint32_t i = 0; alike && i < a->grants; i++) {
+        const struct grant *x = &a->grant[i], *y = &b->grant[i];
+        alike = x->role == y->role && x->all == y->all && x->ns_size == y->ns_size &&
+                memcmp(x->ns, y->ns, x->ns_size) == 0;
+    }
+    return alike;
+}
+
 bool principal_grant(struct principal *p, enum role role, bool all, struct assent_bytes ns)
 {
     if (p->grants == PRINCIPAL_GRANTS_MAX || ns.size > NAMESPACE_BYTES_MAX)

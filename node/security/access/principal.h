@@ -70,6 +70,9 @@ int principal_may_ask(const struct principal *p, struct assent_bytes bytes, bool
  * viewers may not. */
 bool principal_sees_sealed(const struct principal *p, struct assent_bytes bytes, bool query);
 
+/* Do both have the same name and roles, or both none? */
+bool principal_acts_alike(const struct principal *a, const struct principal *b);
+
 /* Add a grant.  False: there is no room for it, or the namespace is too long. */
 bool principal_grant(struct principal *p, enum role role, bool all, struct assent_bytes ns);
 

@@ -264,6 +264,43 @@ static void the_record_names_who_logged_in(void **state)
                      200);
 }
 
+/* A proxy sends the requests of everybody over one connection. */
+static void a_connection_does_not_keep_a_login(void **state)
+{
+    (void)state;
+    static const char topic[] = "/api/v1/topics/shared", url[] = "{\"url\":\"http://h/a\"}",
+                      audit[] = "/api/v1/audit?limit=1", begin[] = "/api/v1/transaction/begin?waitMs=1",
+                      elsewhere[] = CLIENT "Assent-Cluster: x\r\n";
+    static const struct {
+        const char *method, *path, *headers, *body;
+        int status;
+        const char *part;
+    } rows[] = {
+        {"GET", audit, ADMIN, NULL, 200, NULL},
+        {"POST", topic, OPERATOR, url, 200, NULL},
+        {"GET", audit, OPERATOR, NULL, 200, "\"by\":\"operator\""},
+        {"DELETE", topic, ADMIN, NULL, 200, NULL},
+        {"GET", audit, ADMIN, NULL, 200, "\"by\":\"admin-token-file\""},
+        {"POST", begin, VIEWER, "{}", 403, "viewer lacks the role client"},
+        {"POST", begin, CLIENT, "{}", 200, NULL},
+        {"POST", begin, CLIENT, "{}", 200, NULL},
+        {"POST", begin, CLIENT, "{\"unknown\":1}", 400, "unknown"},
+        {"POST", begin, elsewhere, "{}", 400, "hexadecimal digits"},
+        {"GET", audit, NULL, NULL, 401, NULL},
+        {"GET", audit, ADMIN, NULL, 200, NULL},
+        {"POST", begin, NULL, "{}", 401, NULL},
+    };
+    struct client c;
+    client_open(&c, &h, 0, false);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct reply r;
+        client_ask(&c, rows[i].method, rows[i].path, rows[i].headers, rows[i].body);
+        client_wait(&c, &r);
+        reply_expect(r, rows[i].status, rows[i].part);
+    }
+    client_close(&c);
+}
+
 /* From the moment that the removal is answered, on every node. */
 static void a_removed_identity_is_out_at_once(void **state)
 {
@@ -432,7 +469,7 @@ int main(void)
         TEST(a_grant_ends_at_its_namespace),     TEST(the_record_names_who_logged_in),
         TEST(a_removed_identity_is_out_at_once), TEST(a_password_may_be_a_token),
         TEST(a_stream_ends_with_its_login),      TEST(a_certificate_proves_who_has_its_subject),
-        TEST(the_leader_looks_up_who_asks),
+        TEST(the_leader_looks_up_who_asks),      TEST(a_connection_does_not_keep_a_login),
     };
     return cmocka_run_group_tests(first, start, stop) +
            cmocka_run_group_tests(identities, start_with_identities, stop);
