@@ -71,9 +71,9 @@ struct request_decoder {
 void request_init_decoder(struct request_decoder *d);
 void request_close_decoder(struct request_decoder *d);
 
-/* On any thread: decode a small command or query for `r->principal` and the feature level `level`.  It changes
- * nothing outside `r`.  False: that is left to request_start(), as is every refusal.  True: one of the next two
- * follows on the loop. */
+/* On any thread: decode a small command or query for `r->principal` and the feature level `level`.  It
+ * changes nothing outside `r`.  False: that is left to request_start(), as is every refusal.  True: one of
+ * the next two functions follows on the loop. */
 bool request_decode_ahead(struct request *r, struct node *node, const struct request_input *input,
                           uint32_t level, struct request_decoder *d);
 /* As request_start().  The principal must act like the one that was assumed. */
