@@ -65,7 +65,7 @@ def test_a_step_that_waits_for_its_caller_at_mysql_names_the_cause(shop, client,
 def test_a_session_of_another_server_is_not_taken_for_the_caller(shop, client, mariadb, resources, monkeypatch):
     """Both databases have the same name, and the caller's session may have the number of the lock's holder."""
     started = []
-    monkeypatch.setattr(_lock_waits.StepWatch, "start", lambda watch: started.append(watch) or contextlib.nullcontext())
+    monkeypatch.setattr(_lock_waits.Watch, "start", lambda watch: started.append(watch) or contextlib.nullcontext())
     monkeypatch.setattr(_database.Database, "get_name", lambda _: "bank")
     with contextlib.closing(mariadb.connect()) as connection, client.transaction() as tx:
         tx.join("mariadb", connection)

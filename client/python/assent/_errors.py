@@ -4,6 +4,8 @@ import contextlib
 import logging
 from collections.abc import Iterator
 
+log = logging.getLogger("assent")
+
 
 class Error(Exception):
     """The request had no effect, or the transaction is rolled back.  `code` is one of docs/reference/errors.md."""
@@ -61,7 +63,7 @@ def note_interruption(error: BaseException, outcome: str) -> None:
     note = f"{outcome} despite {type(error).__name__}"
     if note not in getattr(error, "__notes__", ()):
         add_note(error, note)
-        logging.getLogger("assent").warning("%s: ask for its state before you repeat the work", note)
+        log.warning("%s: ask for its state before you repeat the work", note)
 
 
 @contextlib.contextmanager
@@ -73,9 +75,6 @@ def wrap_hook_errors() -> Iterator[None]:
         raise RuntimeError(f"the transaction has committed, but one of its hooks failed: {error}") from error
     except Exception as error:
         add_note(error, note := "the transaction has committed, although one of its hooks has failed")
-        logging.getLogger("assent").warning(
-            "%s with %s: do not repeat its work, unless it is a step, which is now compensated",
-            note,
-            type(error).__name__,
-        )
+        advice = "do not repeat its work, unless it is a step, which is now compensated"
+        log.warning("%s with %s: %s", note, type(error).__name__, advice)
         raise

@@ -34,7 +34,7 @@ from ._integrations.django.steps import DjangoAlias
 from ._integrations.django.steps import get_steps as _get_steps
 from ._services.joined import JoinedRequest, Stack, record_exception
 from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
-from ._steps.declaration import CALLER
+from ._steps.declaration import CALLER, Options
 from ._steps.steps import PATH
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
@@ -159,13 +159,13 @@ def _list_step_modules() -> Sequence[str]:
     return modules
 
 
-def _declare(function: F, callbacks: Mapping[str, Callable[..., Any]], using: object, *options: Any) -> F:
+def _declare(function: F, callbacks: Mapping[str, Callable[..., Any]], using: object, options: Options) -> F:
     module = getattr(function, "__module__", None)
     if module not in _list_step_modules():
         raise ImproperlyConfigured(f"add {module!r} to ASSENT_STEPS, so that every instance can compensate its steps")
     if not callable(using) and using not in connections:
         raise ImproperlyConfigured(f"the step's database {using!r} is not in DATABASES")
-    return cast(F, _get_steps()._declare(function, callbacks, *options, DjangoAlias(using)))  # type: ignore[call-arg]
+    return cast(F, _get_steps()._declare(function, callbacks, options, DjangoAlias(using)))
 
 
 def saga_step(
@@ -183,8 +183,8 @@ def saga_step(
     `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an effect
     elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
     """
-    options = name, former_names, always_compensate, require_transaction, timeout_ms
-    return lambda function: _declare(function, {"cancel": compensate}, using, *options)
+    options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
+    return lambda function: _declare(function, {"cancel": compensate}, using, options)
 
 
 def tcc_step(
@@ -199,8 +199,8 @@ def tcc_step(
     timeout_ms: int | None = None,
 ) -> Callable[[F], F]:
     """As `saga_step()`, but `confirm` is called if the transaction commits."""
-    options = name, former_names, always_compensate, require_transaction, timeout_ms
-    return lambda function: _declare(function, {"confirm": confirm, "cancel": cancel}, using, *options)
+    options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
+    return lambda function: _declare(function, {"confirm": confirm, "cancel": cancel}, using, options)
 
 
 def _count_pooled(alias: str) -> int:

@@ -5,22 +5,23 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from sqlalchemy import Engine, event, exc, util
+from sqlalchemy import Engine, event, exc
 from sqlalchemy.orm import Session, SessionTransaction, make_transient
 
 from . import AsyncTransaction, Transaction
+from ._base.blocking import BlockingContext, call_application, enter_context, resolve
 from ._base.inspection import report_event
-from ._base.scope import log
-from ._errors import OutcomeUnknown, add_note, wrap_hook_errors
+from ._errors import OutcomeUnknown, add_note, log, wrap_hook_errors
 from ._integrations.sqlalchemy.internals import (
     JOINED,
     Connect,
     DeferredHooks,
+    call,
     call_after_commit,
     has_after_commit,
     intercept_connect,
+    unwrap_handle,
 )
-from ._transactions.transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
@@ -44,16 +45,6 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
     A resource's last engine gets its messages.  It comes first, so it commits before the others release their rows.
     """
     return sorted(reversed(dict.fromkeys(binds.values())), key=lambda bind: bind[0])
-
-
-def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connections: Any, options: Any) -> Any:
-    bound = {key: connections[bind] for key, bind in binds.items()}
-    options = {"bind": None, "expire_on_commit": False} | options
-    session = (factory or default)(binds=bound, join_transaction_mode="create_savepoint", **options)
-    session.info[JOINED] = {
-        bind[0]: getattr(one, "sync_connection", one) for bind, one in reversed(connections.items())
-    }
-    return session
 
 
 @event.listens_for(Session, "after_transaction_create")
@@ -115,21 +106,38 @@ class _Failure:
             self._hooks.add_rollback(session, self._transaction)
 
 
-@contextlib.contextmanager
-def _explain_errors() -> Iterator[None]:
+@contextlib.asynccontextmanager
+async def _begin(is_async: bool, transaction: Any, binds: Any, factory: Any, options: Any) -> AsyncIterator[Any]:
+    hooks = DeferredHooks()
     try:
-        yield
-    except exc.UnboundExecutionError as error:
-        add_note(error, UNBOUND)
-        raise
-
-
-def _run_hooks(session: Session, tx: BaseTransaction) -> None:
-    if tx._has_committed():
-        with wrap_hook_errors():
-            call_after_commit(session)
-    elif has_after_commit(session):
-        log.warning("the after_commit listeners of %r do not run, because it is %s", tx.xid, tx.state.status)
+        async with contextlib.AsyncExitStack() as stack:
+            stack.push((failure := _Failure(hooks)).conclude)
+            connections = {bind: await enter_context(stack, bind[1].connect()) for bind in _list_engines(binds)}
+            tx = await enter_context(stack, transaction)
+            for (resource, _), connection in connections.items():
+                await resolve(tx.join(resource, connection))
+            bound = {key: connections[bind] for key, bind in binds.items()}
+            options = {"bind": None, "expire_on_commit": False} | options
+            opened = factory(binds=bound, join_transaction_mode="create_savepoint", **options)
+            session, _ = unwrap_handle(await enter_context(stack, opened))
+            joined = {bind: unwrap_handle(one)[0] for bind, one in connections.items()}
+            session.info.update({"assent": tx, JOINED: {bind[0]: one for bind, one in reversed(joined.items())}})
+            _replace_engines(session, joined.values())
+            failure.watch(session)
+            with hooks.defer(session):
+                try:
+                    yield opened
+                except exc.UnboundExecutionError as error:
+                    add_note(error, UNBOUND)
+                    raise
+                await resolve(opened.commit())
+        if tx._has_committed():
+            with wrap_hook_errors():
+                await call(is_async, lambda: call_application(lambda: call_after_commit(session)))
+        elif has_after_commit(session):
+            log.warning("the after_commit listeners of %r do not run, because it is %s", tx.xid, tx.state.status)
+    finally:
+        await call(is_async, hooks.call_ends)
 
 
 @contextlib.contextmanager
@@ -146,25 +154,8 @@ def begin(
     `commit()` and `rollback()` act on savepoints, and its `after_commit` listeners run once the transaction has
     committed.
     """
-    hooks = DeferredHooks()
-    try:
-        with contextlib.ExitStack() as stack:
-            stack.push((failure := _Failure(hooks)).conclude)
-            connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
-            tx = stack.enter_context(transaction)
-            for (resource, _), connection in connections.items():
-                tx.join(resource, connection)
-            with _open_session(factory, Session, binds, connections, options) as session:
-                session.info["assent"] = tx
-                _replace_engines(session, connections.values())
-                failure.watch(session)
-                with hooks.defer(session):
-                    with _explain_errors():
-                        yield session
-                    session.commit()
-        _run_hooks(session, tx)
-    finally:
-        hooks.call_ends()
+    with BlockingContext(_begin(False, transaction, binds, factory or Session, options)) as session:
+        yield session
 
 
 @contextlib.asynccontextmanager
@@ -177,22 +168,5 @@ async def begin_async(
     """`begin()` for asyncio."""
     from sqlalchemy.ext.asyncio import AsyncSession
 
-    hooks = DeferredHooks()
-    try:
-        async with contextlib.AsyncExitStack() as stack:
-            stack.push((failure := _Failure(hooks)).conclude)
-            connections = {bind: await stack.enter_async_context(bind[1].connect()) for bind in _list_engines(binds)}
-            tx = await stack.enter_async_context(transaction)
-            for (resource, _), connection in connections.items():
-                await tx.join(resource, connection)
-            async with _open_session(factory, AsyncSession, binds, connections, options) as session:
-                session.info["assent"] = tx
-                _replace_engines(session.sync_session, (one.sync_connection for one in connections.values()))
-                failure.watch(session.sync_session)
-                with hooks.defer(session.sync_session):
-                    with _explain_errors():
-                        yield session
-                    await session.commit()
-        await session.run_sync(_run_hooks, tx)
-    finally:
-        await util.greenlet_spawn(hooks.call_ends)
+    async with _begin(True, transaction, binds, factory or AsyncSession, options) as session:
+        yield session

@@ -4,8 +4,6 @@ Every operation is written once, as a coroutine.  With a synchronous HTTP client
 suspends, so `run()` completes it in one step, without an event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars
@@ -71,6 +69,11 @@ def identify_caller() -> object:
 async def resolve(result: Any) -> Any:
     """Return the result of a call to either kind of library."""
     return await result if hasattr(type(result), "__await__") else result
+
+
+async def enter_context(stack: contextlib.AsyncExitStack[bool | None], manager: Any) -> Any:
+    """The same for a context manager."""
+    return await stack.enter_async_context(manager) if hasattr(manager, "__aenter__") else stack.enter_context(manager)
 
 
 async def sleep(seconds: float) -> None:

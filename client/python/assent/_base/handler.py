@@ -17,12 +17,12 @@ import dis
 import functools
 import inspect
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from types import CodeType
 from typing import Any, NamedTuple
 
 from .._errors import Refused, add_note
-from .blocking import identify_caller, is_blocking, run
+from .blocking import call_application, identify_caller, is_blocking, run
 from .call import Request
 from .response import FinalResponse, Result, classify_exception, classify_response
 from .scope import Block, current, enter_handler_scope, enter_scope
@@ -179,32 +179,18 @@ class Handler:
                 raise
         self.final = None  # it refers to this handler, and a cycle would have to wait for the garbage collector
 
-    def _classify(self, response: object) -> Result:
-        self.status, body = self._describe(response)
-        return classify_response(self.status, body)
-
     def call(self, view: Callable[[], Any]) -> Any:
         """If `view` returns an awaitable, so does this method."""
-        with self._run_here(is_async=False):
-            try:
-                response = view()
-                if inspect.isawaitable(response):
-                    return self._await_response(response)
-                result = self._classify(response)
-                if self._early_commits:
-                    run(self._await_early_commits())
-            except BaseException as error:
-                run(self._conclude(classify_exception(error)))
-                raise
-            self.has_returned = True
-            run(self._conclude(result))
-        return response
+        return run(self._serve(view, is_async=False))
 
-    async def _await_response(self, pending: Awaitable[Any]) -> Any:
-        with self._run_here(is_async=True):
+    async def _serve(self, work: Any, is_async: bool) -> Any:
+        with self._run_here(is_async):
             try:
-                response = await pending
-                result = self._classify(response)
+                response = await work if is_async else call_application(work)
+                if not is_async and inspect.isawaitable(response):
+                    return self._serve(response, is_async=True)
+                self.status, body = self._describe(response)
+                result = classify_response(self.status, body)
                 await self._await_early_commits()
             except BaseException as error:
                 await self._conclude(classify_exception(error))

@@ -8,7 +8,8 @@ end_inspection()     before the commit, which it may refuse       a block
 """
 
 import importlib
-from typing import Any, Literal, Protocol
+from types import ModuleType
+from typing import Literal
 
 Strict = bool | Literal["all", "pedantic"]
 Event = Literal[
@@ -33,17 +34,7 @@ LEVELS = "all", "pedantic"  # each includes the settings before it
 BOOLEAN_WORDS = "", "0", "1", "true", "false", "t", "f", "yes", "no", "y", "n", "on", "off"
 
 
-class Diagnostics(Protocol):
-    async def begin(self, work: object) -> None: ...
-
-    def observe(self, event: Event, *details: Any) -> None: ...
-
-    async def inspect(self, work: object) -> None: ...
-
-    def end(self, block: Any) -> None: ...
-
-
-diagnostics: Diagnostics | None = None
+diagnostics: ModuleType | None = None
 
 
 def load_diagnostics(setting: object) -> None:

@@ -5,8 +5,7 @@ import json
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from typing import Literal
 
-from .._errors import Refused
-from .scope import log
+from .._errors import Refused, log
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 

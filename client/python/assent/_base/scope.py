@@ -13,14 +13,13 @@ may yet be undone.
 import contextlib
 import contextvars
 import functools
-import logging
 import sys
 import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from .._errors import Error
+from .._errors import Error, log
 from .inspection import Strict, report_event
 from .integrations import list_integrations
 
@@ -36,8 +35,6 @@ if TYPE_CHECKING:
 REMEDY = "or declare a deliberate write with assent.outside()"
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.
 INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
-
-log = logging.getLogger("assent")
 
 
 @functools.lru_cache(maxsize=1000)
@@ -102,9 +99,6 @@ class Scope:
         """Prevent the commit, even if the application catches the returned error."""
         self.failure = self.failure or reason
         return Error("CONFLICT", reason)
-
-    def explain(self, cause: str) -> None:
-        self.explanation = cause
 
     def check_write(self, name: str) -> None:
         """The connection `name` is about to commit a write."""
@@ -310,12 +304,20 @@ def check_abandoned(find_handle: Callable[[], object]) -> None:
             raise Error("CONFLICT", f"the block in which this task began has failed: await the task in it, {REMEDY}")
 
 
+def check_inner_block(name: str) -> Callable[[], None]:
+    """A block that commits by itself is a write outside the enclosing one.  Call the result after its commit."""
+    if (scope := current.get()) is None or isinstance(scope, HandlerScope) or not scope.is_watching():
+        return lambda: None
+    scope.check_write(name)
+    return functools.partial(scope.record_write, name)
+
+
 def get_transaction() -> "BaseTransaction | None":
     scope = current.get()
     return None if scope is None else scope.tx
 
 
-class EnteredScope:
+class enter_scope:
     """Not a generator, because contextlib cannot pass a frozen exception through one."""
 
     def __init__(self, scope: Scope | None) -> None:
@@ -327,9 +329,6 @@ class EnteredScope:
 
     def __exit__(self, *exception: object) -> None:
         current.set(self._previous)
-
-
-enter_scope = EnteredScope
 
 
 @contextlib.contextmanager

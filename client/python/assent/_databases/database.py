@@ -11,7 +11,7 @@ import contextlib
 import functools
 import re
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, ClassVar
 
 from .._base.blocking import resolve, shield
@@ -23,6 +23,7 @@ Row = tuple[Any, ...]
 
 GUARD_TABLE = "assent_branch"
 MISSING_TABLE = "42P01", 1146
+MISSING_ROUTINE = "3F000", 1305  # on PostgreSQL, its schema
 DISCONNECTIONS = 1927, 2006, 2013  # mysqlclient does not close such a connection
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 ENDED = (
@@ -56,19 +57,36 @@ def check_table_name(table: str) -> str:
     return table
 
 
+def read_error_code(error: BaseException) -> object:
+    """The SQLSTATE of PostgreSQL, the number of MySQL, or the name of SQLite."""
+    if isinstance(wrapped := getattr(error, "orig", None), BaseException):  # SQLAlchemy wraps the driver's error
+        error = wrapped
+    if error.args and isinstance(error.args[0], dict):  # pg8000
+        return error.args[0].get("C")
+    causes = (error, error.__cause__)  # and so does Django
+    codes = (getattr(cause, name, None) for cause in causes for name in ("pgcode", "sqlstate", "sqlite_errorname"))
+    return error.args[0] if error.args and isinstance(error.args[0], int) else next(filter(None, codes), None)
+
+
+@contextlib.contextmanager
+def suppress_codes(*codes: object) -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if read_error_code(error) not in codes:
+            raise
+
+
 def is_interruption(error: BaseException) -> bool:
     """A cancellation, a timeout, or the exception of a signal handler."""
     return not any(package in REPORTING_PACKAGES for package, _ in list_classes(error))
 
 
-class DiscardOnInterruption:
+class DiscardOnInterruption(contextlib.AbstractAsyncContextManager[object]):
     """A context around statements."""
 
     def __init__(self, database: "Database") -> None:
         self._database = database
-
-    async def __aenter__(self) -> None:
-        pass
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if error is not None and is_interruption(error):
@@ -93,6 +111,7 @@ class Database:
     NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
     NOW: ClassVar[str]
     TEXT: ClassVar[str] = "text"  # the type of the column `result`
+    ENTER_AT: ClassVar[str]
     MARK: ClassVar[str] = "savepoint assent_work"
     UNMARK: ClassVar[str] = "release savepoint assent_work"
     KINDS: ClassVar[tuple[str, ...]] = ()  # of the resources at which it can be a branch
@@ -318,7 +337,7 @@ class Database:
         except Exception as error:
             if self.is_closed():
                 raise
-            raise Error("CONFLICT", CLOSED if error.args and error.args[0] in DISCONNECTIONS else ENDED) from error
+            raise Error("CONFLICT", CLOSED if read_error_code(error) in DISCONNECTIONS else ENDED) from error
 
     async def has_irreversible_writes(self) -> bool:
         """Whether the branch has changed a table without transactions."""
@@ -332,7 +351,12 @@ class Database:
         raise NotImplementedError
 
     async def enter_at(self, prepared_id: str) -> None:
-        raise NotImplementedError
+        try:
+            await self.execute(self.ENTER_AT, prepared_id)
+        except Exception as error:
+            if read_error_code(error) in MISSING_ROUTINE:
+                raise Error("INVALID", NOT_ENROLLED) from error
+            raise
 
     async def check_at(self) -> None:
         """Fail if a rollback would not undo the branch, unless the server's commit does that."""

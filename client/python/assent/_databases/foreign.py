@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from .._base.scope import Scope
-from .database import Database, is_interruption
+from .database import Database, is_interruption, read_error_code, suppress_codes
 from .sql_text import may_commit_in_parts, read_start
 
 T = TypeVar("T")
@@ -26,15 +26,6 @@ class Counts(NamedTuple):
 
     writes: int
     commits: int = 0
-
-
-def read_error_code(error: BaseException) -> object:
-    """The SQLSTATE of PostgreSQL, the number of MySQL, or the name of SQLite."""
-    if error.args and isinstance(error.args[0], dict):  # pg8000
-        return error.args[0].get("C")
-    causes = (error, error.__cause__)  # Django wraps the driver's error
-    codes = (getattr(cause, name, None) for cause in causes for name in ("pgcode", "sqlstate", "sqlite_errorname"))
-    return error.args[0] if error.args and isinstance(error.args[0], int) else next(filter(None, codes), None)
 
 
 def query(connection: Any, sql: str) -> list[Sequence[Any]]:
@@ -117,12 +108,9 @@ class PostgreSql(Server):
         return None if status is None else bool(status != 0)
 
     def count(self) -> Counts:
-        try:
+        with suppress_codes(FAILED_TRANSACTION):  # which commits nothing
             return Counts(0 if self.has_transaction() is False else int(self._query(self.COUNT)[0][0]))
-        except Exception as error:
-            if read_error_code(error) != FAILED_TRANSACTION:  # which commits nothing
-                raise
-            return Counts(0)
+        return Counts(0)
 
     def may_have_committed(self, start: Counts) -> bool:
         return self.has_transaction() is False
@@ -217,15 +205,12 @@ SERVERS: dict[str, type[Server]] = {"postgresql": PostgreSql, "mysql": MySql, "m
 
 async def count_server_writes(database: Database) -> int | None:
     """A number that grows when a transaction of PostgreSQL or MySQL writes.  None if it cannot be known now."""
-    try:
+    with suppress_codes(FAILED_TRANSACTION):
         if not database.HAS_SETTINGS:
             return MySql.add_counts(await database.fetch(MySql.COUNT)).writes
         rows = await database.fetch(f"{PostgreSql.COUNT} + ?", 0)  # asyncpg returns rows only for a value
         return int(rows[0][0]) if rows else None  # a pipeline of psycopg has no result yet
-    except Exception as error:
-        if read_error_code(error) != FAILED_TRANSACTION:
-            raise
-        return None
+    return None
 
 
 class Watch:

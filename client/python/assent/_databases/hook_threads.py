@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .._base.methods import replace_if_imported
-from .._base.scope import log
+from .._errors import log
 from .database import Database
 from .rows import CONFIRMED
 

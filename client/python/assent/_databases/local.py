@@ -13,15 +13,15 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
-from .._base.blocking import is_in_event_loop, resolve, run, shield
+from .._base.blocking import enter_context, is_in_event_loop, resolve, run, shield
 from .._base.call import Call
 from .._base.handler import current_handler
 from .._base.inspection import report_event
 from .._base.integrations import find_integration
 from .._base.scope import get_handler_scope
-from .database import DISCONNECTIONS, Database
+from .database import DISCONNECTIONS, Database, read_error_code
 from .drivers import is_connection, wrap_connection
-from .foreign import count_server_writes, read_error_code
+from .foreign import count_server_writes
 from .hook_threads import PendingHooks
 from .late_tasks import watch_connection
 from .local_settings import LocalSettings
@@ -156,8 +156,9 @@ class Local:
     async def write_changes(self) -> None:
         """Those that an ORM has not sent yet.  Unlike after `flush()`, the work may go on."""
 
-    async def call_framework(self, function: Callable[[], object]) -> None:
-        function()
+    async def call(self, function: Callable[[], Any]) -> Any:
+        """Run code that uses the framework's synchronous objects."""
+        return function()
 
     async def check_idle(self) -> None:
         if await self.database.has_transaction():
@@ -360,10 +361,8 @@ async def open_owned(connect: Callable[[], Any]) -> Local:
                 stack.push_async_callback(lambda: resolve(put_back(connection)))
             else:
                 stack.push_async_callback(wrap_connection(connection).discard)
-        elif hasattr(opened, "__aenter__"):
-            connection = await stack.enter_async_context(opened)
         else:
-            connection = stack.enter_context(opened)
+            connection = await enter_context(stack, opened)
         wrap_connection(connection)
         return OwnedLocal(connect, connection, stack.pop_all())
 

@@ -2,8 +2,8 @@
 
 import re
 
-from .database import Database
-from .foreign import FAILED_TRANSACTION, read_error_code
+from .database import Database, suppress_codes
+from .foreign import FAILED_TRANSACTION
 
 SET_LOCAL = re.compile(
     r"""\bset\s+local\s+(time\s+zone|session\s+authorization|[\w."]+)|\bset_config\s*\(\s*(?:'([\w.]+)')?""",
@@ -50,13 +50,10 @@ class LocalSettings:
     async def restore(self) -> dict[str, str]:
         """Return the application's values."""
         earlier, self._earlier, values = self._earlier, {}, {}
-        try:
+        with suppress_codes(FAILED_TRANSACTION):
             for name in reversed(earlier):
                 values[name] = await self._read(name)
                 await self._write(name, earlier[name])
-        except Exception as error:
-            if read_error_code(error) != FAILED_TRANSACTION:
-                raise
         return values
 
     async def apply(self, values: dict[str, str]) -> None:

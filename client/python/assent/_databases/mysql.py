@@ -12,14 +12,13 @@ from .._base.inspection import inspect_work
 from .._base.integrations import list_classes
 from .._base.methods import replace_method
 from .._errors import Error, add_note
-from .database import NOT_ENROLLED, Database, Row
+from .database import MISSING_ROUTINE, Database, Row, suppress_codes
 from .psycopg_hooks import Precede
 from .sql_text import read_start, strip_values
 
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
 ER_WARNING_NOT_COMPLETE_ROLLBACK = 1196
-ER_SP_DOES_NOT_EXIST = 1305
 ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 # A privilege is missing.  The table is missing, or newer than the transaction's snapshot.
@@ -28,8 +27,8 @@ ABORTING_ERRORS = (1213,), (1020,)  # a deadlock, and a conflict under MariaDB's
 MAY_ROLL_BACK = re.compile(r"call\b|rollback(?!\s+(?:work\s+)?to\b)")
 
 REFUSED_IN_BRANCH = (
-    "within a branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
-    "procedure, and any statement after a deadlock"
+    "in an XA branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
+    "procedure, and any statement after a deadlock: use DELETE instead of TRUNCATE, and run DDL outside the block"
 )
 
 
@@ -49,6 +48,7 @@ class MySql(Database):
     NO_SNAPSHOT = " lock in share mode"
     NOW = "now(6)"
     TEXT = "mediumtext"
+    ENTER_AT = "call assent_at_begin(?, null, null)"
     KINDS = ("mariadb", "mysql")
     SAVE_WAIT = "@assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout"
     LIMIT_WAIT = (
@@ -78,17 +78,14 @@ class MySql(Database):
         # forget the warning of an earlier rollback.
         seconds = 0 if self._wait_seconds else self._get_remaining_seconds()
         limit = f", {self.SAVE_WAIT}, {self.LIMIT_WAIT.format(seconds)}" if seconds else ""  # saves a round trip
-        try:
+        with suppress_codes(ER_CANT_CHANGE_TX_CHARACTERISTICS):
             await self.execute(
                 "set /*M! @@tx_read_only = (select @@tx_read_only from (select 1) as one) */ "
                 "/*!80000 @@transaction_read_only = @@transaction_read_only */" + limit
             )
-        except Exception as error:
-            if error.args[:1] != (ER_CANT_CHANGE_TX_CHARACTERISTICS,):
-                raise
-            return True
-        self._wait_seconds = self._wait_seconds or seconds
-        return False
+            self._wait_seconds = self._wait_seconds or seconds
+            return False
+        return True
 
     def _get_remaining_seconds(self) -> int:
         return math.ceil((self._get_remaining_ms() or 0) / 1000)
@@ -118,8 +115,7 @@ class MySql(Database):
         if error.args[:1] in ABORTING_ERRORS and not self._xid and not self.has_aborted:
             self.has_aborted = True
             with contextlib.suppress(Exception):
-                warnings = await self._fetch("show warnings")  # a later rollback does not repeat them
-                self.has_kept_writes |= any(row[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK for row in warnings)
+                self.has_kept_writes |= await self._is_rollback_incomplete()  # a later rollback does not say
                 await self.execute("savepoint assent_aborted")  # which no commit, in whatever form, leaves behind
 
     async def has_only_aborted(self) -> bool:
@@ -230,8 +226,7 @@ class MySql(Database):
             self.has_kept_writes |= await self._is_rollback_incomplete()
 
     async def _is_rollback_incomplete(self) -> bool:
-        warning = await self.execute("show warnings")
-        return warning is not None and warning[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK
+        return any(row[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK for row in await self.fetch("show warnings"))
 
     async def has_irreversible_writes(self) -> bool:
         await self.execute("savepoint assent_check")  # the warning covers the entire transaction
@@ -239,24 +234,17 @@ class MySql(Database):
         return await self._is_rollback_incomplete()
 
     async def enter_at(self, prepared_id: str) -> None:
-        try:
-            await self.execute("call assent_at_begin(?, null, null)", prepared_id)
-        except Exception as error:
-            if error.args[:1] == (ER_SP_DOES_NOT_EXIST,):
-                raise Error("INVALID", NOT_ENROLLED) from error
-            raise
+        await super().enter_at(prepared_id)
         self._statements = set()
 
     async def check_at(self) -> None:
         if self._is_checked:
             return
         statements, self._statements = self._statements, None
-        try:  # the last word declares that the application runs nothing more
+        # With older routines, or without the privilege, the branch stays unchecked and its rollback is examined.
+        with suppress_codes(*MISSING_ROUTINE, ER_PROCACCESS_DENIED_ERROR):
+            # The last word declares that the application runs nothing more.
             await self.execute("call assent_at_check(?)", "\n;".join([*sorted(statements or ()), "commit"]))
-        except Exception as error:
-            # With older routines, or without the privilege, the branch stays unchecked and its rollback is examined.
-            if error.args[:1] not in ((ER_SP_DOES_NOT_EXIST,), (ER_PROCACCESS_DENIED_ERROR,)):
-                raise
         self._statements, self._is_checked = statements, True
 
     async def create_guard_table(self, table: str) -> None:

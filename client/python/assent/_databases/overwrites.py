@@ -13,7 +13,7 @@ from collections.abc import Callable, Container, Sequence
 from typing import TYPE_CHECKING, Any
 
 from .._errors import Error
-from .foreign import read_error_code
+from .database import read_error_code
 from .sql_text import LOCKING_READ, WORD
 
 if TYPE_CHECKING:
@@ -105,7 +105,7 @@ class RepeatableOverwrites(Overwrites):
         """Call it before the application's work.  It locks the rows that earlier attempts found changed."""
         self._locked = stale_rows.pop(self._call, {})
         for key in sorted(self._locked):
-            await local.call_framework(functools.partial(self._lock_row, local.owner, key))
+            await local.call(functools.partial(self._lock_row, local.owner, key))
 
     async def check(self) -> None:
         """Call it before the commit."""

@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 from .._base.blocking import resolve, sleep
 from .._base.scope import warn_once
 from .._errors import Error
-from .database import ENDED, NO_COMMIT, NOT_ENROLLED, Database, Row
+from .database import ENDED, NO_COMMIT, Database, Row
 from .deadlines import alarms
 from .psycopg_hooks import (
     Observer,
@@ -30,7 +30,6 @@ LOCK_WAIT_MS = 5000
 GRACE_SECONDS = 1.0  # a wait that began at the join gets the clearer error of the server's own limit
 # In a failed transaction, COMMIT and PREPARE roll back without an error.  This fails first, in the same round trip.
 UNLESS_FAILED = "select pg_catalog.pg_backend_pid(); "
-INVALID_SCHEMA_NAME = "3F000"
 
 
 class PostgreSql(Database):
@@ -50,6 +49,7 @@ class PostgreSql(Database):
     HAS_SETTINGS = True
     # A commit runs the query of a held cursor, and fails with it.
     MARK = f"declare assent_fence cursor with hold for select pg_catalog.current_setting('{NO_COMMIT}')"
+    ENTER_AT = "select assent_at.begin(?)"
     UNMARK = "close assent_fence"
     # A shorter limit of the application stays.
     LIMIT_WAIT = (
@@ -74,14 +74,6 @@ class PostgreSql(Database):
     async def end_work(self) -> None:
         while self.deadline is not None and not alarms.clear(self._cancel_statement):
             await sleep(0.01)
-
-    async def enter_at(self, prepared_id: str) -> None:
-        try:
-            await self.execute("select assent_at.begin(?)", prepared_id)
-        except Exception as error:
-            if INVALID_SCHEMA_NAME in (getattr(error, "sqlstate", None), getattr(error, "pgcode", None)):
-                raise Error("INVALID", NOT_ENROLLED) from error
-            raise
 
     async def create_guard_table(self, table: str) -> None:
         await self.execute("select pg_advisory_xact_lock(hashtext('assent guard'))")  # as the nodes and the C guard do

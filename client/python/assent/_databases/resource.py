@@ -7,8 +7,7 @@ from typing import Any, Literal
 from .._base.scope import warn_once
 from .._errors import Error
 from .._protocol.transport import Transport, quote
-from .database import MISSING_TABLE, Database
-from .foreign import read_error_code
+from .database import MISSING_TABLE, Database, read_error_code
 from .mysql import ER_DENIED, ER_UNUSABLE, MySql
 from .postgresql import POSTGRESQL_LOCATION, POSTGRESQL_SERVER
 

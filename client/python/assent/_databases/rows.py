@@ -1,4 +1,4 @@
-"""The guard rows of one call.  docs/reference/branch-identity.md specifies the steps; client/guard/ has them in C."""
+"""The guard rows of one call.  client/guard/scope.h specifies the steps."""
 
 import contextlib
 import re
@@ -10,8 +10,8 @@ from .._base import json as _json
 from .._base.call import Call, make_scoped_key, parse_begin_token
 from .._base.scope import warn_once
 from .._errors import Error
-from .database import MISSING_TABLE, Database
-from .foreign import read_error_code
+from .database import MISSING_TABLE, Database, read_error_code, suppress_codes
+from .mysql import ER_DENIED
 from .postgresql import PostgreSql
 
 TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND, RETRIABLE = range(1, 8)
@@ -63,7 +63,6 @@ SAME_BYTES = " and convert(xid using utf8mb4) = cast(? as binary) and convert(br
 NO_MATCHING_KEY = "42P10"
 NO_TRANSACTIONS = "the table {} has an engine without transactions: convert it to InnoDB"
 ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
-ER_TABLE_ACCESS_DENIED = 1142
 MISSING_COLUMN = "42703", 1054, "SQLITE_ERROR"
 CHECK_SECONDS = 60.0  # a migration may change the table while the service runs
 
@@ -80,12 +79,9 @@ def identify_table(database: Database, table: str) -> tuple[object, object, str]
 
 async def read_definition(database: Database, table: str) -> str:
     """Empty for a view.  On MySQL, SHOW INDEX and information_schema would take the snapshot before the row's lock."""
-    try:  # some SQL modes hide the engine
+    row = None
+    with suppress_codes(*ER_DENIED):  # a view needs a further privilege; some SQL modes would hide the engine
         row = await database.execute(f"/*M! set statement sql_mode = 0 for */ show create table {table}")
-    except Exception as error:
-        if read_error_code(error) != ER_TABLE_ACCESS_DENIED:  # a view needs a further privilege
-            raise
-        return ""
     return "" if row is None or len(row) != 2 else row[1].decode() if isinstance(row[1], bytes) else str(row[1])
 
 
@@ -127,9 +123,9 @@ async def lock_sqlite(database: Database, table: str) -> None:
         await database.execute(f"update {table} set state = state where 0")
 
 
-async def read_identity(database: Database, table: str) -> str | None:
+async def read_identity(database: Database, table: str, may_lock: bool = True) -> str | None:
     await lock_sqlite(database, table)
-    sql = f"select token from {table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
+    sql = f"select token from {table} where xid = ? and branch = ?{database.NO_SNAPSHOT * may_lock}"
     row = await database.execute(sql, *IDENTITY_KEY)
     return None if row is None else str(row[0])
 
@@ -189,28 +185,30 @@ class Rows:
             if read_error_code(error) == NO_MATCHING_KEY:
                 raise Error("CORRUPT", NO_KEY.format(self._table)) from error
             raise
-        if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
+        if row is None:
+            return "ABORTED" if self._call.op == "query" else VERDICTS[None][self._first]
+        if -row.state in (TRIED, CONFIRMED, CANCELLED):
             raise self.describe_unfinished(row.state)
-        if row is not None and row.state == RETRIABLE:
+        if row.state == RETRIABLE:
             return await self._enter_refused(row)
-        if row is not None:
-            self._state, self.stored_token = row
-        if row is not None and row.state not in VERDICTS:
+        self._state, self.stored_token = row
+        if row.state not in VERDICTS:
             raise Error("CORRUPT", f"the guard row of {self._call.xid} has the unknown state {row.state}")
         if self._call.op == "query":
-            return "COMMITTED" if row is not None and row.state in (TRIED, CONFIRMED) else "ABORTED"
-        if row is None:
-            return VERDICTS[None][self._first]
+            return "COMMITTED" if row.state in (TRIED, CONFIRMED) else "ABORTED"
         if 0 < self._call.token < row.token:
             return "STALE"
         verdict = VERDICTS[row.state][self._first]
-        self._state = state = row.state if verdict != "RUN" else -CONFIRMED if self._first == UNBOUND else -CANCELLED
-        token = max(row.token, self._call.token)
+        await self._store(row, row.state if verdict != "RUN" else -CONFIRMED if self._first == UNBOUND else -CANCELLED)
+        return verdict
+
+    async def _store(self, row: Row, state: int) -> None:
+        """Give the branch this state, and the largest token."""
+        self._state, token = state, max(row.token, self._call.token)
         if self._is_shared and state != row.state:
             await self._update(self._call.xid, Row(state, CLAIMED))
         if token != row.token or (not self._is_shared and state != row.state):
             await self._update(self._key, Row(SHARED if self._is_shared else state, token))
-        return verdict
 
     async def _enter_refused(self, row: Row) -> str:
         """Another guard has recorded the refusal of a try."""
@@ -219,10 +217,7 @@ class Rows:
             return "STALE"
         if self._first == UNBOUND or (self._first == TRIED and call.token <= row.token):
             return VERDICTS[TOMBSTONE][self._first]
-        self._state = self._initial
-        if self._is_shared:
-            await self._update(call.xid, Row(self._state, CLAIMED))
-        await self._update(self._key, Row(SHARED if self._is_shared else self._state, max(row.token, call.token)))
+        await self._store(row, self._initial)
         return "RUN" if self._first == TRIED else "ABORTED" if call.op == "query" else "DUPLICATE"
 
     async def finish(self) -> bool:
@@ -383,10 +378,5 @@ class Rows:
         return await database.execute(sql, *ids * (1 + is_exact))
 
     async def _update(self, key: str, row: Row) -> None:
-        await self._database.execute(
-            f"update {self._table} set state = ?, token = ?, update_time = {self._database.NOW} "
-            "where xid = ? and branch = ?",
-            *row,
-            key,
-            self._call.branch,
-        )
+        sql = f"update {self._table} set state = ?, token = ?, update_time = {self._database.NOW} "
+        await self._database.execute(sql + "where xid = ? and branch = ?", *row, key, self._call.branch)

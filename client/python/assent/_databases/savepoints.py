@@ -10,6 +10,7 @@ release keeps it.  A savepoint of our own could not be the marker, because a rel
 """
 
 import dataclasses
+import functools
 import re
 import secrets
 from collections.abc import Awaitable, Callable
@@ -17,12 +18,10 @@ from typing import Any, Literal
 
 from .._base.call import Call, make_scoped_key
 from .._base.scope import Block, Scope, current, warn_once
-from .database import Database
-from .foreign import FAILED_TRANSACTION, count_server_writes, read_error_code
+from .database import Database, read_error_code, suppress_codes
+from .foreign import FAILED_TRANSACTION, count_server_writes
 from .rows import TRIED
 from .sql_text import strip_values
-
-Kind = Literal["step", "request"]
 
 # No statement without one of these words can set, release or roll back to a savepoint of its transaction.
 SAVEPOINT_WORDS = "savepoint", "release", "rollback", "call", "execute"
@@ -42,7 +41,7 @@ WRITE_REMEDY = "a savepoint covers one database: set one in each, or declare the
 class Effect:
     """Something that a block has done."""
 
-    kind: Kind | Literal["write", "foreign write", "statement", "failed statement", "change"]
+    kind: Literal["step", "request", "write", "foreign write", "statement", "failed statement", "change"]
     description: str
     connection: object = None  # whose rollback undoes it: the framework's, if there is one
     is_undone: bool = False
@@ -62,7 +61,7 @@ def record_effect(scope: Scope, effect: Effect) -> None:
         effects.append(effect)
 
 
-async def record_call(scope: Scope, kind: Kind, description: str) -> None:
+async def record_call(scope: Scope, kind: Literal["step", "request"], description: str) -> None:
     record_effect(scope, Effect(kind, description))
     for markers in tuple(marker for group in scope.markers for marker in group):
         await markers.note_call()
@@ -176,7 +175,6 @@ class Markers:
         self._prepared: str | None = None  # no statement of ours may come between it and its execution
         self._is_open = True
         self._is_asking = False
-        self._row: tuple[str, str] | None = None
         self._enclosing: list[Span] = []  # the innermost savepoints of the other connections
         self._work: tuple[Effect, int] | None = None  # the statements in them, and the earlier count of writes
         self.sees_statements = database.intercept_statements(self._precede)
@@ -248,14 +246,13 @@ class Markers:
             self._work = Effect("statement", f"a write to {self._name}", self._owner, is_counted=True), writes
             record_effect(scope, self._work[0])
 
-    def _name_row(self) -> tuple[str, str]:
+    @functools.cached_property
+    def _row(self) -> tuple[str, str]:
         """It sorts before the others, because the rollback of an insert may leave a lock on the gap."""
-        if self._row is None:
-            tx = self._block.tx
-            assert tx is not None
-            call = Call(xid=f"!{tx.xid}", branch="", op="try", incarnation=tx._incarnation)
-            self._row = make_scoped_key(call), f"steps-{secrets.token_hex(8)}"
-        return self._row
+        tx = self._block.tx
+        assert tx is not None
+        call = Call(xid=f"!{tx.xid}", branch="", op="try", incarnation=tx._incarnation)
+        return make_scoped_key(call), f"steps-{secrets.token_hex(8)}"
 
     async def _ask(self, sql: str, *values: str | int) -> tuple[Any, ...] | None:
         self._is_asking = True
@@ -279,7 +276,7 @@ class Markers:
                 await self._ask(f"set local {SETTING} = {position}")
             else:
                 sql = database.UPSERT.format(table=self._table).replace("calls = ", "token = ?, calls = ", 1)
-                await self._ask(sql, *self._name_row(), TRIED, position, position)
+                await self._ask(sql, *self._row, TRIED, position, position)
                 self.statements += 1
         except Exception as error:
             if (code := read_error_code(error)) in UNUSABLE_TABLE:
@@ -294,23 +291,17 @@ class Markers:
     async def _check_marker(self) -> None:
         if not self._may_be_lost or not self._position:
             return
-        try:
+        with suppress_codes(FAILED_TRANSACTION):
             if self._database.HAS_SETTINGS:
                 row = await self._ask("select pg_catalog.current_setting(?, true)", SETTING)
             else:
-                row = await self._ask(
-                    f"select token from {self._table} where xid = ? and branch = ?", *self._name_row()
-                )
-        except Exception as error:
-            if read_error_code(error) != FAILED_TRANSACTION:
-                raise
-            return
-        if row is None and self._database.HAS_SETTINGS:  # a pipeline of psycopg has no result yet
-            return
-        if (found := int(row[0] or 0) if row else 0) < self._position:
-            Span(self._effects[: self._position], f"a savepoint at {self._name}", found).roll_back(self._owner)
-            self._position = found
-        self._may_be_lost = self._database.needs_marker_now()
+                row = await self._ask(f"select token from {self._table} where xid = ? and branch = ?", *self._row)
+            if row is None and self._database.HAS_SETTINGS:  # a pipeline of psycopg has no result yet
+                return
+            if (found := int(row[0] or 0) if row else 0) < self._position:
+                Span(self._effects[: self._position], f"a savepoint at {self._name}", found).roll_back(self._owner)
+                self._position = found
+            self._may_be_lost = self._database.needs_marker_now()
 
     async def check(self) -> None:
         """Call it at the end of the work, and then verify that the transaction has not failed."""

@@ -2,7 +2,7 @@
 
 import contextlib
 
-from .database import Database, Row
+from .database import Database, Row, suppress_codes
 
 
 class Sqlite(Database):
@@ -41,13 +41,10 @@ class Sqlite(Database):
         """SQLite refuses a checkpoint once a transaction has read or written."""
         if self.is_closed() or not self.connection.in_transaction:
             return False
-        try:
+        with suppress_codes("SQLITE_LOCKED"):
             await self.execute("pragma wal_checkpoint(passive)")
-        except self.connection.OperationalError as error:
-            if error.sqlite_errorname != "SQLITE_LOCKED":
-                raise
-            return True
-        return False
+            return False
+        return True
 
     def is_idle(self) -> bool:
         return not self.is_closed() and not self.connection.in_transaction

@@ -1,7 +1,7 @@
 """Checks of the application's own logic, which can also refuse a correct program (docs/reference/diagnostics.md).
 
-This package is loaded only for a setting that asks for it.  It implements `_base.inspection.Diagnostics`, and nothing
-else in the library knows it.
+This package is loaded only for a setting that asks for it.  It implements the calls of `_base.inspection`, and
+nothing else in the library knows it.
 """
 
 import importlib

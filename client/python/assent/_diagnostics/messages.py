@@ -29,7 +29,7 @@ TWO_DATABASES = (
 key_resources: weakref.WeakKeyDictionary[object, dict[object, str]] = weakref.WeakKeyDictionary()
 
 
-def note_message(outbox: BaseOutbox, sender: Any, message: Any, payload: object, key: object) -> None:
+def note_message(outbox: BaseOutbox[Any], sender: Any, message: Any, payload: object, key: object) -> None:
     has_key = key is not None
     session = getattr(sender, "_session", None)
     if has_key and outbox._unlocked == "fail" and session is not None:

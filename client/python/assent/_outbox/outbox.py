@@ -4,7 +4,7 @@
     before commit:  on MariaDB and MySQL, give the rows their final positions
     after the end:  notify the leader in the background; it also polls
 
-Without a usable table, `_outbox_prepared` sends the message.
+Without a usable table, `prepared.py` sends the message.
 """
 
 import asyncio
@@ -12,25 +12,27 @@ import contextlib
 import re
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
+from typing import Any, Generic, Literal, Protocol, TypeVar
 
 from .._base.blocking import is_blocking, make_blocking, run
 from .._base.call import Call
 from .._base.inspection import load_diagnostics, report_event
 from .._base.integrations import find_integration, list_integrations
-from .._base.scope import log, warn_once
-from .._databases.database import Database
+from .._base.scope import warn_once
+from .._databases.database import Database, read_error_code
 from .._databases.local import enlisted
 from .._databases.postgresql import PostgreSql
-from .._errors import Error, OutcomeUnknown
+from .._errors import Error, log
+from .._protocol.requests import post_undecided
 from .._protocol.transport import quote
+from .._transactions.client import AsyncClient, BaseClient, Client
 from .message import Message, create_message
 from .prepared import UNVERIFIED, Prepared, Preparer, requeue_all, submit_all
 from .table import Denied, Sender, Table, build_parent_columns, read_table, stamp_rows
 
-if TYPE_CHECKING:
-    from .._transactions.client import AsyncClient, BaseClient, Client
+C = TypeVar("C", bound=BaseClient)
 
+NO_FRAMEWORK = "send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()"
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
 TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 TRACESTATE = re.compile(r"[ -~]{1,512}")
@@ -54,7 +56,7 @@ class Pending:
 
     def __init__(self, database: Database) -> None:
         self.database = database
-        self.tables: dict[BaseOutbox, Table] = {}
+        self.tables: dict[BaseOutbox[Any], Table] = {}
         self.keys: set[str | None] = set()  # of its rows
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
@@ -84,12 +86,6 @@ class FrameworkSender(Sender, Protocol):
         """That of the open transaction, whose end calls its methods."""
 
 
-async def open_sender(handle: object, resource: str) -> FrameworkSender:
-    if (integration := find_integration(handle)) is None:
-        raise TypeError("send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()")
-    return cast(FrameworkSender, await integration.open_sender(handle, resource))
-
-
 async def check_transaction(sender: Sender) -> None:
     if sender.database.is_autocommitting():
         await sender.query("select 1")  # some frameworks begin with the first statement
@@ -97,8 +93,8 @@ async def check_transaction(sender: Sender) -> None:
             raise ValueError(NO_TRANSACTION)
 
 
-class BaseOutbox:
-    def __init__(self, client: "BaseClient", resource: str, unlocked: Unlocked = "warn") -> None:
+class BaseOutbox(Generic[C]):
+    def __init__(self, client: C, resource: str, *, unlocked: Unlocked = "warn") -> None:
         if unlocked not in ("warn", "fail", "allow"):
             raise ValueError(f'unlocked must be "warn", "fail" or "allow", not {unlocked!r}')
         self._unlocked = unlocked
@@ -117,12 +113,7 @@ class BaseOutbox:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def _post(self, resource: str, verb: str, timeout: float | None) -> dict[str, Any]:
-        try:
-            return await self._transport.request(
-                "POST", f"resource/{quote(resource)}/outbox/{verb}", {}, timeout=timeout
-            )
-        except OutcomeUnknown as unknown:
-            raise Error("UNREACHABLE", unknown.args[0]) from unknown
+        return await post_undecided(self._transport, f"resource/{quote(resource)}/outbox/{verb}", timeout)
 
     def _fall_back(self, reason: str) -> None:
         self._fallback_until = time.monotonic() + FALLBACK_SECONDS
@@ -188,8 +179,7 @@ class BaseOutbox:
             return await table.insert(sender, message, parent)
         except Exception as error:
             self._table = None  # it may have been dropped
-            code = getattr(cause := getattr(error, "orig", None) or error.__cause__, "sqlstate", None)
-            if (code or getattr(cause, "pgcode", None)) in ("42P01", "3F000"):  # PostgreSQL lacks the table
+            if read_error_code(error) in ("42P01", "3F000"):  # PostgreSQL lacks the table
                 raise Error("INVALID", UNVERIFIED.format(self._resource, error)) from error
             raise
 
@@ -259,11 +249,8 @@ class BaseOutbox:
         return parent
 
 
-class AsyncOutbox(BaseOutbox):
+class AsyncOutbox(BaseOutbox[AsyncClient]):
     """`Outbox` for asyncio."""
-
-    def __init__(self, client: "AsyncClient", resource: str, *, unlocked: Unlocked = "warn") -> None:
-        super().__init__(client, resource, unlocked)
 
     async def send(
         self,
@@ -285,7 +272,9 @@ class AsyncOutbox(BaseOutbox):
         """
         is_independent = fields.pop("independent", False)
         message = create_message(url, payload, key, fields)
-        sender = await open_sender(transaction, self._resource)
+        if (integration := find_integration(transaction)) is None:
+            raise TypeError(NO_FRAMEWORK)
+        sender: FrameworkSender = await integration.open_sender(transaction, self._resource)
         report_event("message", self, sender, message, payload, key)
         if key is not None:
             await sender.flush()
@@ -308,13 +297,10 @@ class AsyncOutbox(BaseOutbox):
         return await self._preparer.send(sender, message.build_request(self._is_at_level_16), pending.prepared)
 
 
-class Outbox(BaseOutbox):
+class Outbox(BaseOutbox[Client]):
     """Sends messages from inside the transactions of the registered database `resource`.  Threads may share it.
 
     unlocked  "fail" refuses an UPDATE that SQLAlchemy skips in a transaction that sends a message with a key
     """
-
-    def __init__(self, client: "Client", resource: str, *, unlocked: Unlocked = "warn") -> None:
-        super().__init__(client, resource, unlocked)
 
     send = make_blocking(AsyncOutbox.send)

@@ -12,12 +12,12 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from .._base.blocking import shield
-from .._base.scope import log
+from .._databases.database import suppress_codes
 from .._databases.postgresql import POSTGRESQL_LOCATION, PostgreSql
-from .._errors import Error, OutcomeUnknown
+from .._errors import Error, OutcomeUnknown, log
 from .._protocol.requests import REPORT_SECONDS, post_undecided
 from .._protocol.transport import Transport, quote
-from .table import MYSQL_LOCATION, Sender, find_error_number
+from .table import MYSQL_LOCATION, Sender
 
 ER_NEWER_THAN_SNAPSHOT = 1412
 UNVERIFIED = "cannot verify that the connection is to {}, so it may lead to another database: {}"
@@ -61,11 +61,8 @@ class Preparer:
         """A snapshot that is older than the identity cannot read it.  Then the location alone is the proof."""
         location = POSTGRESQL_LOCATION if isinstance(sender.database, PostgreSql) else MYSQL_LOCATION
         columns, row = f"identity, {location if set_up['location'] else 'null'}", None
-        try:
+        with suppress_codes(ER_NEWER_THAN_SNAPSHOT):
             row = await sender.query(f"select {columns} from {set_up['identityTable']} where id = 1")
-        except Exception as error:
-            if find_error_number(error) != ER_NEWER_THAN_SNAPSHOT:
-                raise
         if row is not None:
             return row[0], row[1]
         if "identity" in set_up and (await sender.query(f"select {location}"))[0] == set_up["location"]:

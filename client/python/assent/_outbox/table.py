@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, Protocol
 
 from .._base import json as _json
 from .._base.call import Call
-from .._databases.database import Database
+from .._databases.database import Database, read_error_code, suppress_codes
 from .._databases.mysql import ER_DENIED, ER_UNUSABLE
 from .._databases.postgresql import POSTGRESQL_LOCATION, POSTGRESQL_SERVER, PostgreSql
 from .message import Message
@@ -61,7 +61,8 @@ class Table(NamedTuple):
     async def insert(self, sender: Sender, message: Message, parent: Call | None) -> str | None:
         """Return the row's xid, or None if the connection leads to a copy, or another cluster has taken the table."""
         options = dict(message.fields)
-        xid = options.pop("xid", None) or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{draw_suffix()}"
+        suffix = secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
+        xid = options.pop("xid", None) or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{suffix}"
         values = (
             xid,
             message.url,
@@ -79,8 +80,9 @@ class Table(NamedTuple):
             sql = f"{insert} select {POSTGRESQL_VALUES} {source} and cast(? as text) = {server}"
             return xid if await sender.change(sql, *values, *owner, self.location) else None
         source += f" and location = {MYSQL_LOCATION}" if self.location else ""
-        # INSERT ... SELECT would lock the owner's row.
-        found = await query_unless(sender, f"select last_insert_id() {source}", *owner)
+        found = None
+        with suppress_codes(*ER_UNUSABLE):  # INSERT ... SELECT would lock the owner's row
+            found = await sender.query(f"select last_insert_id() {source}", *owner)
         if found is None:
             return None
         marks, encoded = zip(*map(protect_text, values), strict=True)
@@ -97,24 +99,6 @@ def protect_text(value: object) -> tuple[str, object]:
     if isinstance(value, bytes):  # aiomysql cannot escape them with a recent PyMySQL
         return "from_base64(?)", base64.b64encode(value).decode()
     return "?", value
-
-
-def draw_suffix() -> str:
-    return secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
-
-
-def find_error_number(error: Exception) -> object:
-    return next(iter(getattr(error, "orig", error).args), None)
-
-
-async def query_unless(sender: Sender, sql: str, *values: object) -> Any:
-    """None also if MariaDB cannot read the table.  That error leaves the transaction as it was."""
-    try:
-        return await sender.query(sql, *values)
-    except Exception as error:
-        if find_error_number(error) not in ER_UNUSABLE:
-            raise
-    return None
 
 
 async def find_postgresql_owners(sender: Sender, created: str | None) -> str | None:
@@ -147,13 +131,12 @@ async def read_table(sender: Sender, namespace: str, created: str | None) -> Tab
         server = await sender.query(verify, row[3]) if row[3] else [""]
         return Table(owners, namespace, row[0], row[1], row[2], server[0]) if server else None
     try:
-        row = await query_unless(sender, f"{select} from {OWNERS} where namespace = ?", namespace)
-        if row:
+        if row := await sender.query(f"{select} from {OWNERS} where namespace = ?", namespace):
             await sender.database.execute(STAMP.format(table=row[0], rows="select '', '' from dual where false"))
     except Exception as error:
-        if find_error_number(error) in ER_DENIED:
+        if read_error_code(error) in ER_DENIED:
             raise Denied(f"SELECT on {OWNERS}, and SELECT, INSERT and UPDATE on {created or 'its table'}") from error
-        if find_error_number(error) not in ER_UNUSABLE:
+        if read_error_code(error) not in ER_UNUSABLE:
             raise
         return None
     return Table(OWNERS, namespace, *row) if row else None

@@ -12,12 +12,12 @@ from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, 
 from .._base.handler import current_handler
 from .._base.inspection import Strict, check_strict
 from .._base.integrations import install_integrations
-from .._base.scope import log, warn_once
+from .._base.scope import warn_once
 from .._base.single_use import make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
 from .._databases.rows import FIRST_STATES
-from .._errors import Error, Refused
+from .._errors import Error, Refused, log
 from .._protocol.requests import post_acknowledgement
 from .guarded_block import REFUSALS, GuardedBlock, record_contradiction, run_transaction
 from .step_messages import Effect, Headers, parse_step, run_step
@@ -55,13 +55,10 @@ def parse_key(key: str | bytes) -> bytes:
     return data
 
 
-def find_message_id(headers: Headers) -> object:
-    named = dict(headers or {})
-    return next((one for name, one in named.items() if str(name).lower() == "assent-message-id"), named.get("id"))
-
-
-def parse_delivery(found: object, consumer: str) -> Call:
+def parse_delivery(headers: Headers, consumer: str) -> Call:
     """A broker's message counts as an action whose xid is its id."""
+    named = dict(headers or {})
+    found = next((one for name, one in named.items() if str(name).lower() == "assent-message-id"), named.get("id"))
     text = bytes(found).decode() if isinstance(found, bytes | bytearray | memoryview) else found
     if text is not None and not isinstance(text, str):
         raise ValueError(f"the header `id` or `Assent-Message-Id` must be text or bytes, not {type(text).__name__}")
@@ -173,7 +170,7 @@ class AsyncGuard(BaseGuard):
         """
         if is_connector(connection):
             raise TypeError("consume() takes a connection, not a function that opens one")
-        call = parse_delivery(find_message_id(headers), consumer)
+        call = parse_delivery(headers, consumer)
         block = GuardedBlock(await open_local(connection), self._table, call)
         block.is_delivered = True
         async with block.run(None, self._strict, None) as verdict:

@@ -2,7 +2,6 @@
 
 import collections
 import contextlib
-import dataclasses
 import functools
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 
@@ -11,17 +10,24 @@ from .._base.call import Call, Request, make_scoped_key
 from .._base.handler import Handler, HeldBlock, find_returning_code
 from .._base.inspection import Strict, begin_inspection, end_inspection, inspect_work, report_event
 from .._base.response import Result, UnsuccessfulResponse, classify_exception
-from .._base.scope import Block, HandlerScope, Scope, current, enter_scope, get_transaction, log, warn_once
-from .._databases.database import ENDED, Database
-from .._databases.enclosing import check_inner_block
-from .._databases.foreign import read_error_code
+from .._base.scope import (
+    Block,
+    HandlerScope,
+    Scope,
+    check_inner_block,
+    current,
+    enter_scope,
+    get_transaction,
+    warn_once,
+)
+from .._databases.database import ENDED, Database, read_error_code
 from .._databases.local import Local, open_local
 from .._databases.mysql import ABORTING_ERRORS
 from .._databases.overwrites import RepeatableOverwrites
 from .._databases.rows import TRIED, Rows, is_missing_table
 from .._databases.savepoints import Markers, check_losses, has_work
 from .._databases.tables import Tables
-from .._errors import Error, Refused, add_note
+from .._errors import Error, Refused, add_note, log
 from .held_blocks import announce_hold, await_held_blocks, watch_readers
 
 CONTRADICTED_MAX = 10_000
@@ -115,18 +121,9 @@ async def enter_alone(connection: object, table: str, call: Call) -> str:
         return await Rows(database, table, call).enter()
 
 
-async def query_outcome(connection: object, table: str, call: Call) -> str:
-    """Return COMMITTED, or bar the call's local transaction and return ABORTED."""
-    return await enter_alone(connection, table, dataclasses.replace(call, op="query"))
-
-
-async def finish_rows(local: Local, rows: Rows) -> bool:
-    try:
-        return await rows.finish()
-    except Exception as error:
-        if local.database.is_closed():
-            raise
-        raise Error("CONFLICT", HIDDEN_TABLE if is_missing_table(error) else ENDED) from error
+async def mark_unfinished(connection: object, table: str, call: Call) -> None:
+    async with run_alone(connection) as database:
+        await Rows(database, table, call).mark_unfinished()
 
 
 class GuardedBlock:
@@ -151,18 +148,10 @@ class GuardedBlock:
     _is_refused = _is_held = False
     _row_time: object = None  # of the guard row before the rollback of a refusal, if it is known
     is_delivered = False  # its call comes from outside, and is repeated after an exception
+    is_sender = False  # of a message, which promises nothing about other databases
+    before_commit: Callable[[], Awaitable[object]] | None = None
 
-    def __init__(
-        self,
-        local: Local,
-        table: str,
-        call: Call,
-        *,
-        is_sender: bool = False,
-        before_commit: Callable[[], Awaitable[object]] | None = None,
-    ) -> None:
-        self._before_commit = before_commit
-        self.is_sender = is_sender  # of a message, which promises nothing about other databases
+    def __init__(self, local: Local, table: str, call: Call) -> None:
         self.local = local
         self.table = table
         self.call = call
@@ -256,8 +245,8 @@ class GuardedBlock:
             if verdict == "RUN":
                 check_losses(scope)
                 await inspect_work(self)
-                if self._before_commit is not None:
-                    await self._before_commit()
+                if self.before_commit is not None:
+                    await self.before_commit()
                 if handler is not None:
                     await self._await_response(handler)
 
@@ -318,7 +307,13 @@ class GuardedBlock:
         if verdict != "RUN":
             warn_once(NOT_DISCARDED)
         has_transaction = await database.has_transaction()
-        if not await finish_rows(self.local, self.rows):
+        try:
+            is_finished = await self.rows.finish()
+        except Exception as error:
+            if database.is_closed():
+                raise
+            raise Error("CONFLICT", HIDDEN_TABLE if is_missing_table(error) else ENDED) from error
+        if not is_finished:
             self._may_have_escaped = not has_transaction and not await database.has_only_aborted()
             raise Error("CONFLICT", f"{ENDED}; {ABORTED}" if database.has_aborted else ENDED)
 
@@ -464,16 +459,8 @@ class GuardedBlock:
             self.stop_branch()
 
 
-def run_guarded(
-    local: Local, table: str, call: Call, on_commit: Callable[[], Awaitable[object]] | None = None
-) -> contextlib.AbstractAsyncContextManager[str]:
-    """For the sender of a message."""
-    return GuardedBlock(local, table, call, is_sender=True).run(on_commit, is_strict=False, handler=None)
-
-
 async def record_contradiction(connection: object, table: str, call: Call) -> None:
     """When the handler responded, the guard no longer had a connection.  The branch's next call brings one."""
     if contradicted and (key := (table, make_scoped_key(call), call.branch)) in contradicted:
-        async with run_alone(connection) as database:
-            await Rows(database, table, call).mark_unfinished()
+        await mark_unfinished(connection, table, call)
         contradicted.pop(key, None)

@@ -3,13 +3,12 @@
 docs/reference/cluster-identity.md has the rules.  Threads may share these objects: each change is one assignment.
 """
 
-import logging
 import re
 import urllib.parse
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from .._errors import Error
+from .._errors import Error, log
 
 IDENTITY_HEADER = "Assent-Cluster"
 GENERATION_HEADER = "Assent-Cluster-Generation"
@@ -17,8 +16,6 @@ GENERATION_HEADER = "Assent-Cluster-Generation"
 NAMES_KEPT = 16384
 CLUSTERS_KEPT = 8
 XID_IN_PATH = re.compile(r"/?(?:transaction/(?:status/)?|freeze/)([^/?]+)")
-
-log = logging.getLogger("assent")
 
 
 class Cluster(NamedTuple):

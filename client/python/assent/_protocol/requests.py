@@ -9,8 +9,7 @@ from typing import Any
 from .._base import json as _json
 from .._base.blocking import shield
 from .._base.call import Call
-from .._base.scope import log
-from .._errors import AlreadyCommitted, Error, OutcomeUnknown
+from .._errors import AlreadyCommitted, Error, OutcomeUnknown, log
 from .state import State, fetch_state, limit_wait_ms, parse_state
 from .transport import Transport, quote
 
@@ -45,10 +44,12 @@ async def post_acknowledgement(
     )
 
 
-async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
+async def post_undecided(
+    transport: Transport, path: str, timeout: float | None = None, /, **fields: Any
+) -> dict[str, Any]:
     """Send a request that precedes the commit.  Even if its response is lost, the transaction has not committed."""
     try:
-        return await transport.post(path, **fields)
+        return await transport.request("POST", path, _json.name_fields(**fields), timeout=timeout)
     except OutcomeUnknown as unknown:
         raise Error("UNREACHABLE", unknown.args[0]) from unknown
 

@@ -18,8 +18,8 @@ import httpx
 
 from .._base import json as _json
 from .._base.blocking import is_blocking, resolve, run_concurrently, sleep
-from .._errors import Error, OutcomeUnknown
-from .cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, log, read_cluster
+from .._errors import Error, OutcomeUnknown, log
+from .cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
 
 Token = str | Callable[[], str | Awaitable[str]]
 Trace = Callable[[dict[str, str]], object]
@@ -195,12 +195,9 @@ class Transport:
         other._nodes, other._membership, other._current, other._successor = nodes, membership, 0, None
         return other
 
-    def _get_pool_key(self) -> tuple[int, asyncio.AbstractEventLoop | None]:
-        return os.getpid(), asyncio.get_running_loop() if self._is_async else None
-
     def _get_pool(self) -> Pool:
         """Processes that shared a socket would read each other's responses, and a socket belongs to one event loop."""
-        key = self._get_pool_key()
+        key = os.getpid(), asyncio.get_running_loop() if self._is_async else None
         if key not in self._pools:
             for pid, loop in list(self._pools):
                 if loop is not None and loop.is_closed():
@@ -437,8 +434,12 @@ class Transport:
 
     async def _encode(self, headers: Mapping[str, str]) -> dict[bytes, bytes]:
         encoded = {name.encode(): encode_header(name, value) for name, value in headers.items()}
-        if self._token:
-            encoded[b"Authorization"] = await self._get_authorization(self._token)
+        try:
+            if token := self._token:
+                text = token if isinstance(token, str) else await resolve(token())
+                encoded[b"Authorization"] = b"Bearer " + encode_header("the token", text.removeprefix("\ufeff").strip())
+        except Exception as error:
+            raise Failure("UNAUTHENTICATED", f"no token: {type(error).__name__}: {error}", status=401) from error
         return encoded
 
     async def _attempt(
@@ -482,14 +483,6 @@ class Transport:
             message = f"{node} belongs to another cluster: {cluster}, not {binding.cluster}"
             raise Failure("FOREIGN", message, may_have_run=cluster == NO_IDENTITY or status < 300)
         return parse_response(node, response)
-
-    @staticmethod
-    async def _get_authorization(token: Token) -> bytes:
-        try:
-            text = token if isinstance(token, str) else await resolve(token())
-            return b"Bearer " + encode_header("the token", text.removeprefix("\ufeff").strip())
-        except Exception as error:
-            raise Failure("UNAUTHENTICATED", f"no token: {type(error).__name__}: {error}", status=401) from error
 
     async def _follow_redirect(self, binding: Binding, location: str, index: int) -> int:
         """Only listed nodes get the token, and the leader's own address may be unreachable from here."""

@@ -9,17 +9,18 @@ The caller has chosen the xid, so the cluster refuses a repeated request, and on
 import contextlib
 import re
 from collections.abc import Awaitable, Callable, Sequence
+from http import HTTPStatus
 from typing import Any
 from urllib.parse import unquote
 
 from .._base.call import Request, list_targets
 from .._base.inspection import Strict, begin_inspection, inspect_work
 from .._base.response import UnsuccessfulResponse, classify_exception
-from .._base.scope import Scope, current, log, warn_once
+from .._base.scope import Scope, current, warn_once
 from .._databases.database import GUARD_TABLE
 from .._databases.savepoints import has_changes, has_work
 from .._databases.tables import TABLES_HEADER, Policy
-from .._errors import Error, OutcomeUnknown, Refused
+from .._errors import Error, OutcomeUnknown, Refused, log
 from .._protocol.cluster import IDENTITY_HEADER
 from .._protocol.transport import quote
 from .._transactions.client import AsyncClient, Client
@@ -29,8 +30,6 @@ from .._transactions.lock_waits import LockWatch
 from .._transactions.transaction import AsyncTransaction, BaseTransaction, Transaction
 from .propagation import (
     DECIDER_HEADER,
-    NOT_FOUND,
-    NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
     SAFE_METHODS,
@@ -133,19 +132,12 @@ class JoinedRequest:
         except Exception as error:
             raise self._refuse("cannot join the transaction", error, 409) from error
 
-    def _list_paths(self) -> set[str]:
-        return {unquote(target.partition("?")[0]) for target in list_targets(self.request)}
-
     def _has_redirected_after_work(self, status: int, location: str) -> bool:
         """A redirect also stands for a refusal."""
         assert self.tx is not None
         scope = self.tx._scope
-        return (
-            status in SEE_OTHER
-            and not scope.exception
-            and not names_path(location, self._list_paths())
-            and has_changes(scope)
-        )
+        paths = {unquote(target.partition("?")[0]) for target in list_targets(self.request)}
+        return status in SEE_OTHER and not scope.exception and not names_path(location, paths) and has_changes(scope)
 
     async def _is_mere_lookup(self) -> bool:
         """Whether its rollback loses nothing, and it cannot have missed a write of its transaction."""
@@ -161,9 +153,9 @@ class JoinedRequest:
     async def finish(self, status: int, location: str, route: str) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
-        is_success = 200 <= status < 300 or status == NOT_MODIFIED
+        is_success = 200 <= status < 300 or status == HTTPStatus.NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
-            is_lookup = status == NOT_FOUND and await self._is_mere_lookup()
+            is_lookup = status == HTTPStatus.NOT_FOUND and await self._is_mere_lookup()
             await self.roll_back(UnsuccessfulResponse())
             if is_lookup and not self.headers:
                 self.headers[VOTE_HEADER] = f"{self.tx.xid}=empty"

@@ -4,6 +4,7 @@ import contextlib
 import secrets
 import time
 from collections.abc import Iterator, MutableMapping, Sequence
+from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import unquote_plus
 
@@ -20,8 +21,6 @@ from .._transactions.transaction import BaseTransaction
 from .propagation import (
     DECIDER_HEADER,
     KEEPS_METHOD,
-    NOT_FOUND,
-    NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
     SAFE_METHODS,
@@ -70,7 +69,7 @@ class Message(NamedTuple):
         return self.method, self.url.join(location).copy_with(fragment=None), self.body or b""
 
 
-class ServiceCall:
+class ServiceCall(contextlib.AbstractContextManager[object]):
     """A context for sending it.  The transaction can commit only after its vote, or that of its repetition."""
 
     def __init__(self, tx: BaseTransaction, message: Message, repeated: "ServiceCall | None") -> None:
@@ -85,9 +84,6 @@ class ServiceCall:
         self.attempts: list[Message] = [message] if repeated is None else [message, *repeated.attempts]
         self.repetition: ServiceCall | None = None
         tx._expect_child(self, f"{self._name} is still in progress")
-
-    def __enter__(self) -> None:
-        pass
 
     def _find_last(self) -> "ServiceCall":
         return self if self.repetition is None else self.repetition._find_last()
@@ -121,7 +117,7 @@ class ServiceCall:
             return None
         self.has_response = True
         vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
-        if (is_success or status in (*SEE_OTHER, NOT_MODIFIED)) and vote == f"{self.xid}=commit":
+        if (is_success or status in (*SEE_OTHER, HTTPStatus.NOT_MODIFIED)) and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
             if TABLES_HEADER in headers:
@@ -138,7 +134,7 @@ class ServiceCall:
         if is_success and vote is None and self._message.is_try_of(self._tx.xid):  # its cancel undoes it
             self._tx._accept_vote(self)
             return None
-        if status == NOT_FOUND and vote == f"{self.xid}=empty" and await self._tx._end_child(self.xid):
+        if status == HTTPStatus.NOT_FOUND and vote == f"{self.xid}=empty" and await self._tx._end_child(self.xid):
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
@@ -174,7 +170,7 @@ def reports_work(headers: Headers) -> bool:
 
 
 def list_open_calls() -> list[ServiceCall]:
-    children = () if (tx := get_transaction()) is None else tx._list_unvoted()
+    children = () if (tx := get_transaction()) is None else tx._unvoted.copy()
     return [child for child in children if isinstance(child, ServiceCall)]
 
 

@@ -6,10 +6,9 @@ from typing import Any
 
 from .._base.call import Call
 from .._base.scope import Scope, enter_scope
-from .._databases.database import Database
-from .._databases.foreign import read_error_code
+from .._databases.database import Database, read_error_code
 from .._databases.mysql import ER_UNUSABLE
-from .._databases.rows import IDENTITY_KEY, Rows, check_table, create_identity, is_missing_table, lock_sqlite
+from .._databases.rows import Rows, check_table, create_identity, is_missing_table, read_identity
 from .._databases.sqlite import Sqlite
 from .._errors import Error
 from .declaration import CALLER
@@ -75,13 +74,12 @@ class Caller:
         if database.HAS_SETTINGS and not await database.execute("select 1 where to_regclass(?::text) > 0", table):
             return await self._create_identity(has_table=False)
         try:
-            await lock_sqlite(database, table)
-            row = await database.execute(f"select token from {table} where xid = ? and branch = ?", *IDENTITY_KEY)
+            identity = await read_identity(database, table, may_lock=False)
         except Exception as error:
             if not is_missing_table(error) and read_error_code(error) not in ER_UNUSABLE:
                 raise
             return await self._create_identity(has_table=not is_missing_table(error))
-        return str(row[0]) if row else await self._create_identity(has_table=True)
+        return identity or await self._create_identity(has_table=True)
 
     async def _create_identity(self, has_table: bool) -> str | None:
         """None if a rollback would undo it."""

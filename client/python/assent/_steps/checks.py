@@ -85,9 +85,7 @@ class TrialCaller(DecidedTransaction):
 
     @property
     def _trial(self) -> Trial:
-        found = simulation.get()
-        assert found is not None
-        return cast(Trial, found[0])
+        return cast(tuple[Trial, object], simulation.get())[0]
 
     def _check_settings(self) -> None:
         """It needs neither a URL nor a key."""

@@ -14,17 +14,6 @@ from .._databases.local import open_owned
 DECIMAL = "decimalContext"
 
 
-def store_rounding() -> dict[str, dict[str, Any]]:
-    """The member of a step's payload with the thread's own way to round, on which its amounts may depend."""
-    own, default = decimal.getcontext(), decimal.DefaultContext
-    is_default = (own.prec, own.rounding) == (default.prec, default.rounding)
-    return {} if is_default else {DECIMAL: {"prec": own.prec, "rounding": own.rounding}}
-
-
-def restore_rounding(payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
-    return decimal.localcontext(**payload[DECIMAL]) if DECIMAL in payload else contextlib.nullcontext()
-
-
 def list_class_names(value: object) -> set[str]:
     return {name for package, name in list_classes(value) if package == "sqlalchemy"}
 
@@ -64,12 +53,14 @@ class StepDatabase:
                 "assent.django"
             )
 
-    def store_locale(self) -> dict[str, str | None]:
-        """The members of a step's payload with the framework's time zone and language."""
-        return {}
+    def store_locale(self) -> dict[str, Any]:
+        """The members of a step's payload on which its amounts and texts may depend, such as the way to round."""
+        own, default = decimal.getcontext(), decimal.DefaultContext
+        is_default = (own.prec, own.rounding) == (default.prec, default.rounding)
+        return {} if is_default else {DECIMAL: {"prec": own.prec, "rounding": own.rounding}}
 
-    def restore_locale(self, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
-        return contextlib.nullcontext()
+    def restore_locale(self, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
+        return decimal.localcontext(**payload[DECIMAL]) if DECIMAL in payload else contextlib.nullcontext()
 
     def list_suspended(self, handle: Any) -> list[Database]:
         """The connections of this thread whose local transactions wait for a step that has this handle."""

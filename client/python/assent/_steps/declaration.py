@@ -8,8 +8,8 @@ import inspect
 import re
 import types
 import typing
-from collections.abc import Callable, Collection, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from .._base.methods import read_signature
 from .._errors import Error
@@ -62,6 +62,14 @@ class Function:
                 "Depends(): put a route's decorator above that of the step"
             )
 
+    def bind(self, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
+        try:
+            bound = self.signature.bind(*args, **options)
+        except TypeError as error:
+            raise TypeError(f"{self.name}{self.signature}: {error}") from None
+        bound.apply_defaults()
+        return bound.arguments
+
     @functools.cached_property
     def types(self) -> dict[str, Any]:
         """The declared types of the parameters.  They may name classes that follow the function."""
@@ -84,23 +92,23 @@ class Function:
             raise TypeError(f"a type in the signature of {self.name} is not known at run time: {error}") from error
 
 
+class Options(NamedTuple):
+    """Those that every decorator of a step takes."""
+
+    name: str | None
+    former_names: Sequence[str]
+    always_compensate: bool
+    require_transaction: bool
+    timeout_ms: int | None
+
+
 class Declaration:
     def __init__(
-        self,
-        name: str,
-        function: Function,
-        callbacks: Mapping[str, Function],
-        database: StepDatabase,
-        *,
-        always_compensates: bool,
-        requires_transaction: bool,
-        timeout_ms: int | None,
+        self, name: str, function: Function, callbacks: Mapping[str, Function], database: StepDatabase, options: Options
     ) -> None:
         """`callbacks` has the operation `cancel`, and for TCC also `confirm`."""
         self.name, self.function, self.callbacks, self.database = name, function, callbacks, database
-        self.always_compensates = always_compensates
-        self.requires_transaction = requires_transaction
-        self.timeout_ms = timeout_ms
+        self.options, self.always_compensates = options, options.always_compensate
         self.keeps_result = any(RESULT in callback.parameters for callback in callbacks.values())
         if reserved := {RESULT, COMMITTED} & function.parameters.keys():
             raise TypeError(f"rename the parameter {min(reserved)} of {function.name}: its callbacks use that name")
@@ -113,7 +121,7 @@ class Declaration:
                     "a callback takes the step's arguments by their names, and its result as `result`"
                 )
             self._check_partial(callback)
-        if always_compensates and COMMITTED not in callbacks["cancel"].parameters:
+        if self.always_compensates and COMMITTED not in callbacks["cancel"].parameters:
             raise TypeError(
                 f"with always_compensate, {callbacks['cancel'].name} needs the parameter `committed`: "
                 "if that is false, the step's work in the database is rolled back already, and must not be undone"

@@ -24,22 +24,21 @@ from .._base.call import Call, Request, parse_call, read_headers, verify_signatu
 from .._base.inspection import LEVELS, Strict, begin_inspection, inspect_work, report_event
 from .._base.integrations import install_integrations
 from .._base.keys import Key, read_keys
-from .._base.scope import Block, StepScope, current, enter_scope, get_transaction, log
+from .._base.scope import Block, StepScope, check_inner_block, current, enter_scope, get_transaction
 from .._base.single_use import make_context
 from .._databases.database import GUARD_TABLE, Database, check_table_name
-from .._databases.enclosing import check_inner_block
 from .._databases.local import Local, is_connector, open_local
 from .._databases.overwrites import Overwrites, RepeatableOverwrites, StaleRows
 from .._databases.rows import Rows, create_identity, is_missing_table, lock_confirms, read_identity
 from .._databases.savepoints import check_losses, record_call
-from .._errors import Error, Refused, add_note
-from .._participants.guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
+from .._errors import Error, Refused, add_note, log
+from .._participants.guarded_block import REFUSALS, GuardedBlock, mark_unfinished, run_alone, run_transaction
 from .._transactions.decided import simulation
 from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
 from .._transactions.transaction import BaseTransaction
 from . import values as _values
-from .databases import StepDatabase, restore_rounding, store_rounding
-from .declaration import CALLER, MARK, RESULT, Declaration, Function, check_name
+from .databases import StepDatabase
+from .declaration import CALLER, MARK, RESULT, Declaration, Function, Options, check_name
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -49,6 +48,7 @@ DONE = b'{"step":"done"}'
 ABSENT = b'{"step":"absent"}'
 IS_ASYNC = "isAsync"  # in a caller's payload
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
+FAILED_HOOK = "a hook of branch %r of %r has failed after the commit, so the branch is unfinished"
 RECORDS_ONLY = "recordsOnly"  # in the payload: the result has only the records of the diagnostics, and may be absent
 STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
@@ -106,7 +106,10 @@ class Work:
 class Execution:
     """One call of a step."""
 
-    def __init__(self, steps: "Steps", declaration: Declaration, arguments: Mapping[str, Any]) -> None:
+    def __init__(
+        self, steps: "Steps", declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
+    ) -> None:
+        arguments = declaration.function.bind(args, options)
         self.declaration = declaration
         self.call: Call | None = None  # once it is registered
         self.steps = steps
@@ -115,7 +118,6 @@ class Execution:
             "confirms": "confirm" in declaration.callbacks,
             "context": steps._store_context(declaration.store_value),
             **declaration.database.store_locale(),
-            **store_rounding(),
             **_values.store_names(list(arguments.values())),
         }
         self.arguments = arguments
@@ -138,7 +140,7 @@ class Execution:
             "payload": self.payload,
             "keep_result": declaration.keeps_result or self.payload.get(RECORDS_ONLY),
             "signing_key": derive_key(keys[0], declaration.name, branch),
-            "timeout_ms": declaration.timeout_ms,
+            "timeout_ms": declaration.options.timeout_ms,
         }
 
     async def finish(self, op: str, deadline: float | None = None) -> None:
@@ -219,8 +221,8 @@ class Steps:
         `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an
         effect elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
         """
-        options = name, former_names, always_compensate, require_transaction, timeout_ms, database
-        return lambda function: self._declare(function, {"cancel": compensate}, *options)
+        options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
+        return lambda function: self._declare(function, {"cancel": compensate}, options, database)
 
     def tcc_step(
         self,
@@ -235,29 +237,24 @@ class Steps:
         database: object = None,
     ) -> Decorator:
         """As `saga_step()`, but `confirm` is called if the transaction commits."""
-        options = name, former_names, always_compensate, require_transaction, timeout_ms, database
-        return lambda function: self._declare(function, {"confirm": confirm, "cancel": cancel}, *options)
+        options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
+        return lambda function: self._declare(function, {"confirm": confirm, "cancel": cancel}, options, database)
 
     def _declare(
         self,
         original: Callable[..., Any],
         callbacks: Mapping[str, Callable[..., Any]],
-        name: str | None,
-        former_names: Sequence[str],
-        always_compensate: bool,
-        require_transaction: bool,
-        timeout_ms: int | None,
+        chosen: Options,
         database: object,
     ) -> Callable[..., Any]:
         database = self._get_database(database)
         function = Function(original, takes_handle := database.passes_handle)
         database.check(function.name, function.is_async)
         install_integrations()  # a step may name a database of its own
-        if isinstance(former_names, str):
+        if isinstance(chosen.former_names, str):
             raise TypeError("former_names must be a list")
-        names = [
-            check_name(one) for one in (getattr(original, "__name__", None) if name is None else name, *former_names)
-        ]
+        name = getattr(original, "__name__", None) if chosen.name is None else chosen.name
+        names = [check_name(one) for one in (name, *chosen.former_names)]
         if self._is_serving:
             raise RuntimeError(
                 f"the step {names[0]} is declared after the service has started, so a new instance could not "
@@ -266,15 +263,8 @@ class Steps:
         for taken in self._declarations.keys() & names:
             other = self._declarations[taken].function.name
             raise ValueError(f"the steps {other} and {function.name} both have the name {taken}: pass name=")
-        declaration = Declaration(
-            names[0],
-            function,
-            {op: Function(callback, takes_handle) for op, callback in callbacks.items()},
-            database,
-            always_compensates=always_compensate,
-            requires_transaction=require_transaction,
-            timeout_ms=timeout_ms,
-        )
+        functions = {op: Function(callback, takes_handle) for op, callback in callbacks.items()}
+        declaration = Declaration(names[0], function, functions, database, chosen)
         self._declarations |= dict.fromkeys(names, declaration)
 
         def call(*args: Any, **options: Any) -> Any:
@@ -352,8 +342,9 @@ class Steps:
         strict = self._strict if register is None and self._strict in LEVELS else True  # a step inherits its caller's
         for may_create in True, False:
             work = await open_work(self, declaration, handle, deadline)
-            block = work.block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
+            block = work.block = GuardedBlock(work.local, self._table, make_plain(call))
             work.local.overwrites = overwrites if work.local.has_framework else None
+            block.before_commit = before_commit
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
             try:
@@ -363,7 +354,8 @@ class Steps:
                 return
             except Exception as error:
                 if block.is_committed and register is None and declaration.runs_callback(work.verdict):
-                    await self._flag_failed_hook(handle, call)
+                    log.error(FAILED_HOOK, call.branch, call.xid)  # a repetition would not run it
+                    await mark_unfinished(handle, self._table, make_plain(call))
                 has_table = not is_missing_table(error)
                 if not may_create or (has_table and not isinstance(error, MissingIdentity)):
                     raise
@@ -376,14 +368,6 @@ class Steps:
         async with run_alone(handle) as database:
             await create_identity(database, self._table)
             return await read_identity(database, self._table)
-
-    async def _flag_failed_hook(self, handle: object, call: Call) -> None:
-        """A repetition would find the callback done, and would not run its hooks."""
-        log.error(
-            "a hook of branch %r of %r has failed after the commit, so the branch is unfinished", call.branch, call.xid
-        )
-        async with run_alone(handle) as database:
-            await Rows(database, self._table, make_plain(call)).mark_unfinished()
 
     @make_context
     async def _run_step(
@@ -418,10 +402,7 @@ class Steps:
         tx._expect_vote(token, f"the step {declaration.name} is still running")
         try:
             await record_call(scope, "step", f"the step {declaration.name}")
-            execution, database = (
-                Execution(self, declaration, bind_arguments(declaration, args, options)),
-                declaration.database,
-            )
+            execution, database = Execution(self, declaration, args, options), declaration.database
             await begin_inspection(execution)
             await tx._start_step(execution)
             async with database.open_handle({}) as handle, contextlib.AsyncExitStack() as watches:
@@ -457,7 +438,7 @@ class Steps:
         self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
     ) -> AsyncIterator[Work]:
         report_event("lone step", declaration.name)
-        if declaration.requires_transaction:
+        if declaration.options.require_transaction:
             raise Error(
                 "INVALID",
                 f"the step {declaration.name} needs a transaction: call it in client.transaction(), or in a request "
@@ -465,7 +446,7 @@ class Steps:
                 "asyncio.to_thread() or contextvars.copy_context()",
             )
         step_scope = StepScope(current.get(), Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try"))
-        execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+        execution = Execution(self, declaration, args, options)
         record_commit = check_inner_block(f"the database of the step {declaration.name}")
         with enter_scope(step_scope):
             async with declaration.database.open_handle({}) as handle, contextlib.AsyncExitStack() as stack:
@@ -509,7 +490,7 @@ class Steps:
             await overwrites.check()
             await inspect_work(work)
 
-        with self._restore_context(context), locale, restore_rounding(payload), enter_scope(scope):
+        with self._restore_context(context), locale, enter_scope(scope):
             async with (
                 database.open_handle(payload) as handle,
                 self._guard(declaration, handle, call, deadline, None, check_work, overwrites) as work,
@@ -617,15 +598,6 @@ async def has_other_schemas(work: Work, payload: Mapping[str, Any]) -> bool:
     """Whether the session of a callback translates the names of schemas in another way than that of its step."""
     theirs = payload.get("translatedSchemas")
     return theirs is not None and theirs != (await work.local.read_schemas()).get("translatedSchemas")
-
-
-def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
-    try:
-        bound = declaration.function.signature.bind(*args, **options)
-    except TypeError as error:
-        raise TypeError(f"{declaration.function.name}{declaration.function.signature}: {error}") from None
-    bound.apply_defaults()
-    return bound.arguments
 
 
 async def invoke(

@@ -1,7 +1,5 @@
 """The application's side: sagas, TCC, messages, transactions and clocks."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses
@@ -20,7 +18,7 @@ from .._base.single_use import SingleUse, make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
 from .._errors import Error, OutcomeUnknown, note_interruption
-from .._participants.guarded_block import query_outcome, run_guarded
+from .._participants.guarded_block import GuardedBlock, enter_alone
 from .._protocol.requests import begin_new, check_urls, draw_xid, post_acknowledgement, report
 from .._protocol.state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from .._protocol.transport import Token, Trace, Transport, quote
@@ -240,8 +238,10 @@ class AsyncClient(BaseClient):
             conflict = CONTRADICTED.format("not sent", "committed")
             await report(transport, "transaction/message", 0, conflict, xid=xid)
 
+        block = GuardedBlock(local, table, call)
+        block.is_sender = True
         try:
-            async with run_guarded(local, table, call, submit) as verdict:
+            async with block.run(submit, is_strict=False, handler=None) as verdict:
                 if verdict != "RUN":
                     raise Error("TXN_DECIDED", f"the cluster has rolled back {xid} at its timeout")
                 yield xid
@@ -255,7 +255,7 @@ class AsyncClient(BaseClient):
             outcome = None
             try:
                 with shield():
-                    outcome = await query_outcome(connection, table, call)
+                    outcome = await enter_alone(connection, table, dataclasses.replace(call, op="query"))
             except Exception as failure:
                 if isinstance(failure, Error) and failure.code == "CORRUPT":
                     raise OutcomeUnknown(failure.message, xid) from error

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Any
 from .._base.blocking import is_blocking, is_in_event_loop, shield
 from .._base.inspection import check_strict, end_inspection
 from .._base.integrations import find_integration
-from .._base.scope import Block, Scope, current, enter_scope, log
+from .._base.scope import Block, Scope, current, enter_scope
 from .._databases.database import ENDED, Database
 from .._databases.savepoints import check_losses
-from .._errors import Error, OutcomeUnknown, wrap_hook_errors
+from .._errors import Error, OutcomeUnknown, log, wrap_hook_errors
 from .._protocol.requests import COMMITTED, REPORT_SECONDS, begin_new, draw_xid, post_undecided
 from .._protocol.state import ROLLBACKS, State, limit_wait_ms, parse_state
 from .._protocol.transport import Transport
@@ -60,14 +60,9 @@ class DecidedTransaction(DeferredTransaction):
     def _check_settings(self) -> None:
         self._caller.steps._read_settings()
 
-    async def _ensure_begun(self) -> None:
-        if self._is_begun:
-            return
-        async with self._claim():
-            if not self._is_begun:
-                transport = self._transport.adapt()
-                self._adopt(await begin_new(transport, "transaction/begin", **self._fields))
-                self._cluster, self._is_begun = await transport.fetch_identity(), True
+    async def _post_begin(self, transport: Transport) -> None:
+        self._adopt(await begin_new(transport, "transaction/begin", **self._fields))
+        self._cluster = await transport.fetch_identity()
 
     async def _start_step(self, execution: "Execution") -> None:
         await self._ensure_begun()

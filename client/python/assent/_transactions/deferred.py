@@ -72,14 +72,16 @@ class DeferredTransaction(BaseTransaction):
         if self._is_begun:
             return
         async with self._claim():
-            transport = self._transport.adapt()
             if not self._is_claimed:
                 await self._post_registration(**self._parent, branch=self.xid)
                 self._is_claimed = True
             if not self._is_begun:
-                fields = self._fields | {"timeout_ms": self._get_remaining_ms()}
-                self._incarnation = (await begin_new(transport, "transaction/begin", **fields)).get("incarnation", "")
+                await self._post_begin(self._transport.adapt())
                 self._is_begun = True
+
+    async def _post_begin(self, transport: Transport) -> None:
+        fields = self._fields | {"timeout_ms": self._get_remaining_ms()}
+        self._incarnation = (await begin_new(transport, "transaction/begin", **fields)).get("incarnation", "")
 
     async def _commit(self, wait: float) -> None:
         if self._is_begun:

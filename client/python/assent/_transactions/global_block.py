@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator, Mapping
 from typing import Any, TypeVar
 
 from .._base.inspection import check_strict
-from .._base.scope import current, log, warn_once
+from .._base.integrations import list_integrations
+from .._base.scope import Block, check_inner_block, current, warn_once
 from .._databases.database import NO_COMMIT
-from .._databases.enclosing import check_enclosing_transactions, check_inner_block
 from .._databases.hook_threads import start_hooks
-from .._errors import Error, OutcomeUnknown
+from .._errors import Error, OutcomeUnknown, log
 from .._protocol.requests import COMMITTED
 from .._protocol.transport import Transport
 from .transaction import BaseTransaction, Role
@@ -20,6 +20,20 @@ UNSEEN = (
     "handler's requests and other connections were outside it: enter it in the handler, or in an async dependency"
 )
 T = TypeVar("T", bound=BaseTransaction)
+
+
+def check_enclosing_transactions(is_strict: bool) -> None:
+    """A transaction() is about to begin.  The integrations list the caller's local transactions that have written."""
+    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
+        return
+    for name, remedy in (found for integration in list_integrations() for found in integration.list_enclosing()):
+        message = (
+            f"a transaction() begins inside {name}, whose writes do not share its outcome: {remedy} and join that "
+            "database, or begin the block in assent.outside()"
+        )
+        warn_once(message)  # a handler of Error may take the refusal for a service's, and commit those writes
+        if is_strict:
+            raise Error("CONFLICT", message)
 
 
 @contextlib.asynccontextmanager

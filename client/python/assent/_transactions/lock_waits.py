@@ -21,14 +21,14 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from .._base.blocking import is_blocking, run
-from .._base.scope import Scope, current, log, outside
-from .._databases.database import Database
-from .._databases.foreign import query, read_error_code
+from .._base.scope import Scope, current, outside
+from .._databases.database import Database, read_error_code, suppress_codes
+from .._databases.foreign import query
 from .._databases.local import Local
 from .._databases.mysql import XA_FORMAT
 from .._databases.postgresql import PostgreSql
 from .._databases.savepoints import UNUSABLE_TABLE
-from .._errors import add_note
+from .._errors import add_note, log
 from .._protocol.transport import Transport, quote
 from .deadlocks import WaitReport
 
@@ -124,17 +124,15 @@ class MySqlWaiter:
 
     SESSION = "select connection_id() + ?"
     HOLDERS = """
-        select holder.trx_id, holder.trx_mysql_thread_id from information_schema.innodb_lock_waits
-        join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id
-        join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id
-        where waiter.trx_mysql_thread_id = {}
+        select holder.trx_id, holder.trx_mysql_thread_id from {1}
+        join information_schema.innodb_trx waiter on waiter.trx_id = requesting_{2}_id
+        join information_schema.innodb_trx holder on holder.trx_id = blocking_{2}_id
+        where waiter.trx_mysql_thread_id = {0}
     """
-    MYSQL_HOLDERS = """
-        select holder.trx_id, holder.trx_mysql_thread_id from performance_schema.data_lock_waits
-        join information_schema.innodb_trx waiter on waiter.trx_id = requesting_engine_transaction_id
-        join information_schema.innodb_trx holder on holder.trx_id = blocking_engine_transaction_id
-        where waiter.trx_mysql_thread_id = {}
-    """
+    WAIT_TABLES = (
+        ("information_schema.innodb_lock_waits", "trx"),  # of MariaDB
+        ("performance_schema.data_lock_waits", "engine_transaction"),
+    )
     # No privilege is needed for these, but they do not prove that this statement is the one that waits.
     SLOW = "select 1 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
     WAITS = "show global status like 'Innodb_row_lock_current_waits'"
@@ -148,12 +146,9 @@ class MySqlWaiter:
 
     def _list_holders(self, connection: Any) -> dict[object, int] | None:
         """By transaction, the session.  A prepared one has the session 0 once that has ended.  None: not visible."""
-        for sql in self.HOLDERS, self.MYSQL_HOLDERS:
-            try:
-                return {row[0]: row[1] for row in query(connection, sql.format(self.session))}
-            except Exception as error:
-                if read_error_code(error) not in self.UNAVAILABLE:
-                    raise
+        for names in self.WAIT_TABLES:
+            with suppress_codes(*self.UNAVAILABLE):
+                return {row[0]: row[1] for row in query(connection, self.HOLDERS.format(self.session, *names))}
         return None
 
     def _guess_holders(self, connection: Any) -> dict[object, int]:
@@ -192,8 +187,9 @@ Waiter = PostgreSqlWaiter | MySqlWaiter
 class Watch:
     """Examines the connections of a block for as long as it runs."""
 
-    def __init__(self, scope: Scope) -> None:
-        self._scope = scope
+    def __init__(self, scope: Scope, holders: Iterable[Database] = ()) -> None:
+        """`holders` are the connections whose transactions end only after a step."""
+        self._scope, self._callers = scope, holders
         self._branches: list[tuple[str, Local, Waiter]] = []
         self._has_ended = threading.Event()
 
@@ -204,7 +200,8 @@ class Watch:
         self._branches.append((resource, local, kind(int(row[0]))))
 
     async def _poll(self) -> None:
-        raise NotImplementedError
+        for _, local, waiter in self._branches:
+            await self._check_holders(HELD_FOR_STEP, local, waiter, self._callers)
 
     def _end_wait(self, cause: str, waiter: Waiter, is_blocked: Callable[[Any], bool], connection: Any) -> None:
         if is_blocked(connection) and not self._has_ended.is_set():
@@ -244,19 +241,9 @@ class Watch:
                 task.cancel()
 
 
-class StepWatch(Watch):
-    def __init__(self, scope: Scope, holders: list[Database]) -> None:
-        super().__init__(scope)
-        self._holders = holders
-
-    async def _poll(self) -> None:
-        for _, local, waiter in self._branches:
-            await self._check_holders(HELD_FOR_STEP, local, waiter, self._holders)
-
-
 def explain_timeout(kind: object, error: BaseException | None, traceback: object) -> None:
-    """The account may not see who holds a lock.  SQLAlchemy wraps the driver's error."""
-    if error is not None and ER_LOCK_WAIT_TIMEOUT in map(read_error_code, (error, error.__cause__ or error)):
+    """The account may not see who holds a lock."""
+    if error is not None and read_error_code(error) == ER_LOCK_WAIT_TIMEOUT:
         add_note(error, TIMED_OUT)
 
 
@@ -268,7 +255,7 @@ async def watch_step(stack: contextlib.AsyncExitStack, scope: Scope, local: Loca
         stack.push(explain_timeout)
     holders = [one for one in holders if one.get_address() == own.get_address()]  # shards share names and sessions
     if holders and own.KINDS and local.has_framework:
-        await (watch := StepWatch(scope, holders)).add("", local)
+        await (watch := Watch(scope, holders)).add("", local)
         await stack.enter_async_context(watch.start())
 
 

@@ -21,17 +21,17 @@ from .._base.blocking import is_blocking, is_in_event_loop, make_blocking, run, 
 from .._base.call import Call, format_headers
 from .._base.handler import current_handler
 from .._base.inspection import Strict, begin_inspection, end_inspection, inspect_work, report_event
-from .._base.scope import Block, current, log, outside, warn_once
+from .._base.scope import Block, current, outside, warn_once
 from .._databases.commit_order import CommitOrder
-from .._databases.database import MISSING_TABLE, Database
-from .._databases.foreign import read_error_code
+from .._databases.database import MISSING_TABLE, Database, read_error_code
 from .._databases.hook_threads import PendingHooks
 from .._databases.local import Local, is_connector, open_local
+from .._databases.mysql import REFUSED_IN_BRANCH
 from .._databases.resource import check_access, check_kind
 from .._databases.rows import Rows
 from .._databases.savepoints import Markers, check_losses, record_call
 from .._databases.tables import Tables
-from .._errors import Error, OutcomeUnknown, add_note, note_interruption
+from .._errors import Error, OutcomeUnknown, add_note, log, note_interruption
 from .._protocol.requests import (
     COMMITTED,
     REPORT_SECONDS,
@@ -79,10 +79,6 @@ ESCAPED = (
     "been committed"
 )
 FLUSHED = "a hook has used or changed a session that was already flushed: join that session last"
-REFUSED_IN_BRANCH = (
-    "in an XA branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
-    "procedure, and any statement after a deadlock: use DELETE instead of TRUNCATE, and run DDL outside the block"
-)
 KEPT = "a table at {} has no transactions, and has kept its changes"
 JOINED_TWICE = "it has joined two connections to one database, and each waits for the other's locks: use one for a row"
 HOOKS = (
@@ -208,9 +204,6 @@ class BaseTransaction:
             fields = {"xid": call.xid, "branch": call.branch, "result": execution.kept}
             await post_undecided(self._transport.adapt(), "transaction/branch/change", **fields)
 
-    def _owns_steps(self) -> bool:
-        return any(step.call is not None and step.call.xid == self.xid for step in self._steps)
-
     def _may_block_callbacks(self) -> bool:
         """Whether the thread that would wait for the steps' callbacks may be the one that has to serve them."""
         return bool(self._steps) and is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
@@ -238,9 +231,6 @@ class BaseTransaction:
 
     def _accept_vote(self, child: object) -> None:
         self._unvoted.pop(child, None)
-
-    def _list_unvoted(self) -> list[object]:
-        return list(self._unvoted.copy())
 
     async def _bar_child(self, xid: str) -> bool:
         """Prove that the request with this xid has left neither a step nor a vote, so that it can be repeated."""
@@ -338,12 +328,6 @@ class BaseTransaction:
         if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
             raise Error("CONFLICT", failure)
 
-    async def _check_tables(self, resource: str, local: Local) -> None:
-        """The cluster may roll an XA branch back, and does not learn what has stayed."""
-        if await local.database.has_irreversible_writes():
-            warn_once(f"a table at {resource} has no transactions, so no rollback undoes its changes: use InnoDB")
-            self._scope.tolerate_write(KEPT.format(resource))
-
     async def _vote(self) -> None:
         self._check_failures()
         if self._incomplete:
@@ -355,8 +339,9 @@ class BaseTransaction:
             await check_access(self._transport, resource, local.database)
             if self._mode == "AT":
                 await local.check_at()
-            else:
-                await self._check_tables(resource, local)
+            elif await local.database.has_irreversible_writes():  # the cluster's rollback would not learn of them
+                warn_once(f"a table at {resource} has no transactions, so no rollback undoes its changes: use InnoDB")
+                self._scope.tolerate_write(KEPT.format(resource))
         check_losses(self._scope)
         self._committers = [self._members[index] for index in self._commit_order.arrange()]
         await inspect_work(self)
@@ -420,10 +405,9 @@ class BaseTransaction:
             self.state, self._has_nested = parse_state(decided), decided.get("nestedCount") != 0
             self._has_children |= bool(decided.get("nestedCount"))  # also those of parent=
         except Error as refusal:
-            if refusal.code in ("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT"):
-                await self._resolve_refusal(refusal)
-            else:
+            if refusal.code not in ("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT"):
                 raise
+            await self._resolve_refusal(refusal)
 
     async def _resolve_refusal(self, refusal: Error) -> None:
         """An earlier attempt may have committed in a cluster that was restored since, or an operator stopped it."""
@@ -490,7 +474,8 @@ class BaseTransaction:
                     self._scope.tolerate_write(KEPT.format(resource))
         finally:
             await self._release()
-        has_open_steps = wait > 0 and isinstance(cause, Exception) and self._owns_steps()
+        owns_steps = any(step.call is not None and step.call.xid == self.xid for step in self._steps)
+        has_open_steps = wait > 0 and isinstance(cause, Exception) and owns_steps
         wait = wait if isinstance(cause, Exception) and not self._may_block_callbacks() else 0
         if (failure := self._scope.failure) and isinstance(cause, Exception) and not isinstance(cause, Error):
             add_note(cause, f"transaction {self.xid} could not commit: {failure}")  # as after raise_for_status()
@@ -506,11 +491,8 @@ class BaseTransaction:
                 raise self._record_escape(remainder) from cause
             add_note(cause, f"transaction {self.xid} is rolled back, but {remainder}")
         if doubt and not self._escape and isinstance(cause, Exception):
-            if (
-                self._scope.is_strict
-                and not self._scope.is_write_tolerated
-                and (isinstance(cause, Error) or not self.state.outcome)
-            ):
+            is_forbidden = self._scope.is_strict and not self._scope.is_write_tolerated
+            if is_forbidden and (isinstance(cause, Error) or not self.state.outcome):
                 raise self._record_escape(doubt) from cause
             # The write may be deliberate, so the application gets the exception that it expects.
             add_note(cause, f"transaction {self.xid} is rolled back, but {doubt}")

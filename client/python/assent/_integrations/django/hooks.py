@@ -8,7 +8,7 @@ import functools
 import os
 import weakref
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, cast
 
 import django
 from django.conf import settings
@@ -23,17 +23,18 @@ from ..._base.blocking import is_blocking, run
 from ..._base.handler import current_handler
 from ..._base.inspection import report_event
 from ..._base.scope import Block, current, find_watching_scope, is_incidental, warn_once
-from ..._databases.enclosing import Enclosing
 from ..._databases.foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ..._databases.local import Statement, enlisted, finish_results, follow_statement
 from ..._databases.local_settings import LocalSettings
 from ..._databases.savepoints import Effect, Span, find_scope, record_effect
 from ..._errors import Error
+from ..._outbox.outbox import Pending
 
 WATCH = "_assent_watch"
 REPLACED = "_assent_replaced"  # of a connection that a step has got: that of its caller
 ROLLBACK_CHECKS = "_assent_rollback_checks"
 AFTER_ROLLBACK = "_assent_after_rollback"  # the hooks of the open transaction
+PENDING = "_assent_outbox"  # its messages
 HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic()
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
 CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
@@ -135,11 +136,6 @@ def create_server(wrapper: Any) -> Server:
     return SERVERS.get(wrapper.vendor, Server)(wrapper.connection, wrapper.connection, discard)
 
 
-def create_watch(wrapper: Any) -> Watch:
-    watch = vars(wrapper)[WATCH] = Watch(describe_alias(wrapper), create_server(wrapper))
-    return watch
-
-
 def stop_watching(wrapper: Any) -> None:
     """Make the session writable again, unless a transaction is open, whose end does that."""
     if (watch := find_watch(wrapper)) and wrapper.autocommit and not wrapper.in_atomic_block:
@@ -197,8 +193,9 @@ def send_statement(cursor: Any, sql: object, send: Callable[[], Any], is_batch: 
     if scope is not None:
         scope.call_at_end(wrapper, functools.partial(stop_watching, wrapper))
     is_autocommit = wrapper.autocommit and not wrapper.in_atomic_block
+    watch = vars(wrapper)[WATCH] = watch or Watch(describe_alias(wrapper), create_server(wrapper))
     with wrapper.wrap_database_errors:
-        return (watch or create_watch(wrapper)).run_statement(scope, is_autocommit, sql, cursor.cursor, send, is_batch)
+        return watch.run_statement(scope, is_autocommit, sql, cursor.cursor, send, is_batch)
 
 
 @contextlib.contextmanager
@@ -268,14 +265,14 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
     return checks
 
 
-def list_enclosing() -> Iterator[Enclosing]:
+def list_enclosing() -> Iterator[tuple[str, str]]:
     for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
         if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             continue
         # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
         is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
         if vars(wrapper).get(HAS_WRITTEN) or (is_exact and create_server(wrapper).count().writes):
-            yield Enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS")
+            yield f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS"
 
 
 def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
@@ -295,7 +292,7 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
             usage.settings.forget()
     scope = find_scope()
     if atomic.durable and scope is not None and scope.is_joined and wrapper in blocks:
-        scope.explain("atomic(durable=True) must commit at its end, which the work of a joined request cannot")
+        scope.explanation = "atomic(durable=True) must commit at its end, which the work of a joined request cannot"
     original(atomic)
     if scope is not None:
         span = Span(scope.effects[-1], f"an atomic() of {wrapper.alias!r}")
@@ -361,11 +358,30 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
             run(local_settings.restore())
 
 
+def end_messages(end: Callable[[Any], None], wrapper: Any) -> None:
+    """`end` commits or rolls back their transaction.  Within atomic(), Django refuses that."""
+    try:
+        end(wrapper)
+    finally:
+        if not wrapper.in_atomic_block:
+            run(vars(wrapper).pop(PENDING).after_end())
+
+
+def find_pending(wrapper: Any) -> Pending | None:
+    """The messages of the open transaction.  Those of an earlier one may have been lost with their connection."""
+    if PENDING in wrapper.__dict__ and vars(wrapper)[PENDING].database.connection is not wrapper.connection:
+        run(vars(wrapper).pop(PENDING).after_end())
+    return cast(Pending | None, vars(wrapper).get(PENDING))
+
+
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
-    if not wrapper.in_atomic_block and (watch := find_watch(wrapper)):
+    if not wrapper.in_atomic_block and (WATCH in wrapper.__dict__ or PENDING in wrapper.__dict__):
         try:
             with wrapper.wrap_database_errors:
-                watch.check_commit()
+                if pending := find_pending(wrapper):
+                    run(pending.before_commit())
+                if watch := find_watch(wrapper):
+                    watch.check_commit()
         except BaseException:  # after our errors, atomic() only turns autocommit on, which commits on MySQL
             try:
                 wrapper.rollback()
@@ -373,7 +389,7 @@ def commit(original: Callable[[Any], None], wrapper: Any) -> None:
                 with contextlib.suppress(Exception):
                     wrapper.close()
             raise
-    original(wrapper)
+    end_messages(original, wrapper) if PENDING in wrapper.__dict__ else original(wrapper)
     wrapper.__dict__.pop(AFTER_ROLLBACK, None)
 
 
@@ -383,7 +399,7 @@ def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
             usage.has_rollback = True
     elif watch := find_watch(wrapper):
         watch.note_rollback()
-    original(wrapper)
+    end_messages(original, wrapper) if PENDING in wrapper.__dict__ else original(wrapper)
     for hook in wrapper.__dict__.pop(AFTER_ROLLBACK, ()):
         run(hook())
 

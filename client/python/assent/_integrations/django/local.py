@@ -9,12 +9,12 @@ from django.conf import settings
 from django.db import connections, transaction
 
 from ..._base.blocking import is_blocking
-from ..._base.scope import current, log, outside, warn_once
+from ..._base.scope import current, outside, warn_once
 from ..._databases.database import ENDED, NO_ROLLBACK, DiscardOnInterruption
 from ..._databases.drivers import wrap_connection
 from ..._databases.hook_threads import PendingHooks
 from ..._databases.local import Local
-from ..._errors import Error, wrap_hook_errors
+from ..._errors import Error, log, wrap_hook_errors
 from .hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 
 HELD = "_assent_held"

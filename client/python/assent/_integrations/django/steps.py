@@ -34,8 +34,8 @@ class DjangoAlias(StepDatabase):
         if is_async:
             raise TypeError(f"{name} must be synchronous, as Django's transactions are: call it with sync_to_async()")
 
-    def store_locale(self) -> dict[str, str | None]:
-        members = {}
+    def store_locale(self) -> dict[str, Any]:
+        members = super().store_locale()
         with contextlib.suppress(TypeError, LookupError):  # TIME_ZONE is None, or unknown
             members[LOCAL_TIME] = values.dump(datetime.datetime.now(timezone.get_current_timezone()))
         if (language := translation.get_language()) != settings.LANGUAGE_CODE:
@@ -44,7 +44,7 @@ class DjangoAlias(StepDatabase):
 
     @contextlib.contextmanager
     def restore_locale(self, payload: Mapping[str, Any]) -> Iterator[None]:
-        with contextlib.ExitStack() as stack:
+        with super().restore_locale(payload), contextlib.ExitStack() as stack:
             if LOCAL_TIME in payload:
                 stack.enter_context(timezone.override(values.load(payload[LOCAL_TIME], datetime.datetime).tzinfo))
             if (language := payload.get(LANGUAGE, settings.LANGUAGE_CODE)) != translation.get_language():
@@ -65,7 +65,10 @@ class DjangoAlias(StepDatabase):
     @contextlib.asynccontextmanager
     async def open_handle(self, payload: Mapping[str, Any]) -> AsyncIterator[Any]:
         alias = payload.get(ALIAS) or (self.source() if callable(self.source) else self.source)
-        with suspend_transactions(alias), enter_tenant(alias, payload):
+        with suspend_transactions(alias), contextlib.ExitStack() as stack:
+            if TENANT in payload and has_tenants(wrapper := connections[alias]):  # a callback gets that of its step
+                stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
+                wrapper.set_schema(payload[TENANT])
             yield alias
 
 
@@ -93,14 +96,4 @@ def suspend_transactions(alias: str) -> Iterator[None]:
                 setattr(copy, REPLACED, wrapper)
                 if has_tenants(wrapper):
                     copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)
-        yield
-
-
-@contextlib.contextmanager
-def enter_tenant(alias: str, payload: Mapping[str, Any]) -> Iterator[None]:
-    """Give a callback the tenant of its step."""
-    with contextlib.ExitStack() as stack:
-        if TENANT in payload and has_tenants(wrapper := connections[alias]):
-            stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
-            wrapper.set_schema(payload[TENANT])
         yield

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, TypeVar, cast
 
 import sqlalchemy
-from sqlalchemy import Connection, Engine, Pool, QueuePool, util
+from sqlalchemy import Connection, Dialect, Engine, Pool, QueuePool, exc, util
 from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
 from ..._base.integrations import list_classes
@@ -101,6 +101,15 @@ def count_connections(pool: Pool) -> int | None:
 
 async def call(is_async: bool, function: Callable[[], T]) -> T:
     return await util.greenlet_spawn(function) if is_async else function()
+
+
+@contextlib.contextmanager
+def translate_errors(dialect: Dialect) -> Iterator[None]:
+    """Raise a driver's error as a statement of SQLAlchemy would."""
+    try:
+        yield
+    except dialect.loaded_dbapi.Error as error:
+        raise exc.DBAPIError.instance(None, None, error, dialect.loaded_dbapi.Error, dialect=dialect) from error
 
 
 def autoflush(session: Session) -> None:

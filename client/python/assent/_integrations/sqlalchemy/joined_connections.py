@@ -42,7 +42,11 @@ class JoinedConnection(LazyConnection):
         _ = self.connection  # connects, as the listeners of `begin` expect
         return super().begin()
 
-    def _run(self, name: str, /, *args: Any, **options: Any) -> Any:
+    def _run(self, name: str, statement: Any, parameters: Any, given: Any) -> Any:
+        args, options = (
+            (statement, parameters),
+            {"execution_options": {**self.get_execution_options(), **(given or {})}},
+        )
         if not self._session.in_transaction() and not self._can_join():
             if not super().in_transaction():
                 self._begin_separately()
@@ -60,17 +64,14 @@ class JoinedConnection(LazyConnection):
                 self._session.info[RESUMES] = True
         return result
 
-    def _merge_options(self, options: Any) -> dict[str, Any]:
-        return {**self.get_execution_options(), **(options or {})}
-
     def execute(self, statement: Any, parameters: Any = None, *, execution_options: Any = None) -> Any:
-        return self._run("execute", statement, parameters, execution_options=self._merge_options(execution_options))
+        return self._run("execute", statement, parameters, execution_options)
 
     def scalar(self, statement: Any, parameters: Any = None, *, execution_options: Any = None) -> Any:
-        return self._run("scalar", statement, parameters, execution_options=self._merge_options(execution_options))
+        return self._run("scalar", statement, parameters, execution_options)
 
     def exec_driver_sql(self, statement: str, parameters: Any = None, execution_options: Any = None) -> Any:
-        return self._run("exec_driver_sql", statement, parameters, self._merge_options(execution_options))
+        return self._run("exec_driver_sql", statement, parameters, execution_options)
 
     def begin(self) -> Any:
         if not self._session.in_transaction() and not self._can_join():

@@ -20,7 +20,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 from ..._base.blocking import identify_caller, is_in_event_loop, resolve, run, shield
 from ..._base.inspection import report_event
 from ..._base.scope import current
-from ..._databases.foreign import read_error_code
+from ..._databases.database import read_error_code
 from ..._databases.local import Local, enlisted
 from ..._services.joined import Stack
 from ..._transactions.lock_waits import statement_scopes
@@ -173,7 +173,7 @@ class Binding:
             if connection is None:
                 return connect(bind, options)
             if "isolation_level" in (options or ()):
-                self.tx._scope.explain(ISOLATION)
+                self.tx._scope.explanation = ISOLATION
             while connection.dialect.is_async and self._reserved.get(connection, session) is not session:
                 util.await_only(asyncio.sleep(0.001))
             has_savepoint = not self.locals[connection].is_autocommit
@@ -302,7 +302,7 @@ def explain_error(context: ExceptionContext) -> None:
     if binding and is_cancelled and context.connection in binding.locals:
         binding.tx._fail(CANCELLED)
     if binding and binding.blocks_loop and read_error_code(context.original_exception) in LOCK_TIMEOUTS:
-        binding.tx._scope.explain(BLOCKED_LOOP)
+        binding.tx._scope.explanation = BLOCKED_LOOP
 
 
 async def close(connection: Any) -> None:

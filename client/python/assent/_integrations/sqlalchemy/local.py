@@ -7,7 +7,7 @@ it.  For asyncio, the synchronous objects are used in a greenlet, as SQLAlchemy'
 import asyncio
 import contextlib
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 from sqlalchemy import Connection, RootTransaction, event, exc, util
@@ -31,6 +31,7 @@ from .internals import (
     mute_after_commit,
     mute_empty_commit,
     prepare_commit,
+    translate_errors,
     unwrap_handle,
 )
 from .rollbacks import has_pending_changes
@@ -100,7 +101,7 @@ class ConnectionLocal(Local):
         if isinstance(self.database, Asyncpg) and not adapter.autocommit:
             self.database.transaction = AdaptedTransaction(adapter)
 
-    async def _call(self, function: Callable[[], T]) -> T:
+    async def call(self, function: Callable[[], T]) -> T:
         return await call(self.database.is_async, function)
 
     def _get_database_name(self) -> object:
@@ -110,9 +111,6 @@ class ConnectionLocal(Local):
         names = self._connection.get_execution_options().get("schema_translate_map") or {}
         translated = {"translatedSchemas": " ".join(sorted(map(str, names.values())))} if names else {}
         return await super().read_schemas() | translated
-
-    async def call_framework(self, function: Callable[[], object]) -> None:
-        await self._call(function)
 
     def _listen(self, target: object, name: str, listener: Callable[..., object]) -> None:
         event.listen(target, name, listener)
@@ -135,7 +133,7 @@ class ConnectionLocal(Local):
         elif not self.database.can_replace_methods():
             self._listen(self._connection, "rollback", lambda _: self.database.note_rollback())
             self._listen(self._connection, "commit", lambda _: self.database.note_commit())
-        self._root = await self._call(self._connection.begin)  # last, because its listeners may run statements
+        self._root = await self.call(self._connection.begin)  # last, because its listeners may run statements
 
     def list_handles(self) -> list[object]:
         return [self._connection, *sessions.get(self._connection, ())]
@@ -153,10 +151,10 @@ class ConnectionLocal(Local):
 
     async def write_changes(self) -> None:
         for session in sessions[self._connection]:
-            await self._call(session.flush)
+            await self.call(session.flush)
 
     async def count_writes(self) -> int:
-        return (await self._call(create_server(self._connection).count)).writes
+        return (await self.call(create_server(self._connection).count)).writes
 
     async def run_aside(self, function: Callable[[Any], None]) -> None:
         def connect_and_call() -> None:
@@ -167,7 +165,7 @@ class ConnectionLocal(Local):
             finally:
                 pool.dispose()
 
-        work = self._call(connect_and_call)
+        work = self.call(connect_and_call)
         await (asyncio.shield(work) if self.database.is_async else work)  # the pool would log an interrupted close
 
     async def commit(self) -> None:
@@ -190,13 +188,13 @@ class ConnectionLocal(Local):
         try:
             if self.database.is_prepared and self.database._is_busy:  # the pool logs an error if it closes second
                 with shield(), contextlib.suppress(Exception):
-                    await self._call(self._connection.invalidate)
-            is_usable = await self.database.release(lambda: self._call(self._end_record))
+                    await self.call(self._connection.invalidate)
+            is_usable = await self.database.release(lambda: self.call(self._end_record))
         finally:
             if not is_usable:
                 for step in self._connection.invalidate, self._end_record:
                     with shield(), contextlib.suppress(Exception):
-                        await self._call(step)
+                        await self.call(step)
 
 
 class SessionLocal(ConnectionLocal):
@@ -243,7 +241,7 @@ class SessionLocal(ConnectionLocal):
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         await super().begin(is_fenced, prepared_id)
-        await self._call(self._join)
+        await self.call(self._join)
 
     async def flush(self) -> None:
         if self._refusal is not None:
@@ -254,7 +252,7 @@ class SessionLocal(ConnectionLocal):
         transaction = self._transaction
         self._is_flushing = True
         try:
-            await self._call(lambda: prepare_commit(transaction))
+            await self.call(lambda: prepare_commit(transaction))
         finally:
             self._is_flushing = False
 
@@ -272,7 +270,7 @@ class SessionLocal(ConnectionLocal):
         self._hooks = DeferredHooks()
         self._listeners.enter_context(self._hooks.defer(session))
         try:
-            await self._call(session.commit)
+            await self.call(session.commit)
         finally:
             session.expire_on_commit = expires
 
@@ -293,13 +291,8 @@ class SessionLocal(ConnectionLocal):
         if not is_committed or (session.expire_on_commit and not session.in_transaction()):
             session.expire_all()
 
-    @contextlib.contextmanager
-    def _translate_errors(self) -> Iterator[None]:
-        dialect = self._connection.dialect
-        try:
-            yield
-        except dialect.loaded_dbapi.Error as error:
-            raise exc.DBAPIError.instance(None, None, error, dialect.loaded_dbapi.Error, dialect=dialect) from error
+    def _translate_errors(self) -> contextlib.AbstractContextManager[object]:
+        return translate_errors(self._connection.dialect)
 
     async def rollback(self) -> None:
         self._is_rolled_back = True
@@ -316,22 +309,22 @@ class SessionLocal(ConnectionLocal):
         finally:
             if self._owns_connection:
                 with shield(), contextlib.suppress(Exception):
-                    await self._call(self._connection.close)
+                    await self.call(self._connection.close)
 
     async def conclude(self, is_committed: bool) -> None:
         if (hooks := self._hooks) is not None:
-            await self._call(lambda: self._conclude_held(hooks, is_committed))
+            await self.call(lambda: self._conclude_held(hooks, is_committed))
         if self._transaction is None or self._session.get_transaction() is not self._transaction:
             return
         try:
             if is_committed:
                 with wrap_hook_errors() if self.runs_hooks else mute_after_commit(self._session):
-                    await self._call(self._session.commit)
+                    await self.call(self._session.commit)
                 if not self.runs_hooks:
                     mute_empty_commit(self._session)
         finally:
             if self._session.get_transaction() is self._transaction:  # the outcome is unknown, or a hook has failed
-                await self._call(self._transaction.close)
+                await self.call(self._transaction.close)
                 self._session.expire_all()
 
 

@@ -16,12 +16,12 @@ from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc,
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ..._base.blocking import is_blocking, run
-from ..._base.scope import log, warn_once
+from ..._base.scope import warn_once
 from ..._databases.drivers import wrap_connection
 from ..._databases.local import enlisted
-from ..._errors import Error
+from ..._errors import Error, log
 from ..._outbox.outbox import Pending
-from .internals import JOINED, autoflush, call, has_begun, unwrap_handle
+from .internals import JOINED, autoflush, call, has_begun, translate_errors, unwrap_handle
 
 # In Session.info, what its transaction has sent, by bind.  In Connection.info, a list of that for all its sessions.
 PENDING = "assent.outbox"
@@ -96,12 +96,10 @@ def order_messages(connection: Connection, *xid: object) -> None:
         decide(pending)
     for pending in filter(Pending.has_last_step, sent):
         try:
-            run_hook(pending, pending.before_commit())
-        except BaseException as error:  # after a listener's error, the pool would get the open transaction
+            with translate_errors(connection.dialect):
+                run_hook(pending, pending.before_commit())
+        except BaseException:  # after a listener's error, the pool would get the open transaction
             connection.invalidate()
-            errors = connection.dialect.loaded_dbapi.Error
-            if isinstance(error, errors):
-                raise exc.DBAPIError.instance(None, None, error, errors, dialect=connection.dialect) from error
             raise
 
 

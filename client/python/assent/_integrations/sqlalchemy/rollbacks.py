@@ -15,7 +15,6 @@ from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 from ..._base.blocking import identify_caller
 from ..._base.methods import name_calling_module, replace_method
 from ..._base.scope import Block, Scope, current
-from ..._databases.enclosing import Enclosing
 from ..._databases.foreign import has_written
 from ..._databases.local import Statement, enlisted, find_markers, finish_results, follow_statement
 from ..._databases.savepoints import Effect, Span, find_scope, record_effect
@@ -53,9 +52,9 @@ def record_writer(writer: object) -> None:
         writers.set((*known[-WRITERS_MAX:], entry))
 
 
-def list_enclosing() -> Iterator[Enclosing]:
+def list_enclosing() -> Iterator[tuple[str, str]]:
     if any(is_uncommitted(writer()) for writer, caller in writers.get() if caller == hash(identify_caller())):
-        yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block")
+        yield "a transaction of SQLAlchemy", "commit it first, or write in the block"
 
 
 def has_pending_changes(session: Session) -> bool:
