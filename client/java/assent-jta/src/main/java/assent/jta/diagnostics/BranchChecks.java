@@ -416,11 +416,13 @@ public final class BranchChecks extends TableWatch {
                     + "another database, but the cluster commits them in any order. Lock each row in its own database");
         }
         if (hasQueriedAgain && (hasLaterWrite || !session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
-            unseen.report("a joined request reads " + resource.name + " from the snapshot of an earlier method or query, and "
+            checks.reportLateCommit("a joined request reads " + resource.name
+                    + " from the snapshot of an earlier method or query, and "
                     + "so may return or store outdated values. Make the handler one @Transactional method that locks its "
                     + "rows, or give the database the isolation level READ COMMITTED");
         } else if (usedOldSetting) {
-            unseen.report("a joined request uses " + resource.name + " with the SET LOCAL of an earlier method, which lasts "
+            checks.reportLateCommit("a joined request uses " + resource.name
+                    + " with the SET LOCAL of an earlier method, which lasts "
                     + "until the request ends. Repeat the setting in each method");
         } else if (facts.countLocalTransactions() > 1 && facts.route != null) {
             checks.reportRequest(DoubtfulWork.LOCAL_TRANSACTIONS, transaction,
@@ -428,7 +430,7 @@ public final class BranchChecks extends TableWatch {
                     + "one that commits with the caller, so snapshots, settings, locks, caches and now() last from one into the "
                     + "next. Make the handler one @Transactional method, or use declared steps");
         }
-        if (facts.usesCache || checks.hasUnseenCache()) {
+        if (facts.usesCache || checks.hasUnseenCache) {
             checks.reportRequest(DoubtfulWork.CACHES, transaction,
                     "writes, but Spring's caches neither wait for the commit nor roll "
                     + "back. Do not cache what joined requests change");

@@ -1,8 +1,8 @@
 package assent.jta.diagnostics;
 
+import assent.client.internal.Queries;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.Set;
 
 /**
@@ -23,9 +23,9 @@ public final class BulkInserts {
         if (!ERRORS.contains(error.getErrorCode())) {
             return false;
         }
-        try (Statement statement = connection.createStatement()) {
-            return statement.executeQuery("select 1 from dual where not (@@unique_checks or @@foreign_key_checks) "
-                    + "and version() like '%MariaDB%'").next();
+        try {
+            return Queries.findRow(connection, "select 1 from dual where not (@@unique_checks or @@foreign_key_checks) "
+                    + "and version() like '%MariaDB%'") != null;
         } catch (SQLException e) {
             error.addSuppressed(e);
             return false;

@@ -17,15 +17,19 @@ import assent.jta.internal.engine.TableWatch;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 
 /** The diagnostics of one transaction manager. The starter extends them with those that need Spring. */
 public class JtaChecks implements Diagnostics {
     private static final int GENERATOR_FRAMES = 40;
+    private static final String DECLARATION = ". If the work is correct, set assent.propagation.unseen-writes=allow";
     /** The outermost transaction of a guard, step or callback that this thread has suspended. */
     private final ThreadLocal<GlobalTransaction> effects = new ThreadLocal<>();
     public final AssentJta jta;
     public final DoubtPolicy doubts;
     final UnseenWrites unseen;
+    /** Whether the application has caches that know nothing of transactions, and whose use is not reported. */
+    protected volatile boolean hasUnseenCache;
 
     /** For a manager without the starter. */
     public JtaChecks(AssentJta jta) {
@@ -61,7 +65,12 @@ public class JtaChecks implements Diagnostics {
 
     /** For work of a joined request that {@code unseen-writes=refuse} refuses. */
     public void reportLateCommit(String reason) {
-        unseen.report(reason);
+        if (jta.refusesUnseenWrites || !jta.allowsUnseenWrites && jta.framework.refusesAllDoubts()) {
+            throw failRequest(new AssentException("CONFLICT", reason + DECLARATION, null));
+        } else if (!jta.allowsUnseenWrites) {
+            Supplier<String> route = jta.requests.get() == null ? null : TransactionFacts.of(jta.requests.get()).route;
+            DoubtPolicy.logFinding(reason + (route == null ? "" : " (route: " + route.get() + ")") + DECLARATION);
+        }
     }
 
     private void report(DoubtfulWork kind, Refusal refusal, String reason) {
@@ -73,7 +82,7 @@ public class JtaChecks implements Diagnostics {
         }
     }
 
-    AssentException failRequest(AssentException refusal) {
+    private AssentException failRequest(AssentException refusal) {
         if (jta.requests.get() != null) { // its handler may hide the exception of work that has suspended it
             jta.requests.get().markForRollback(refusal);
         }
@@ -97,11 +106,6 @@ public class JtaChecks implements Diagnostics {
         }
     }
 
-    /** Whether the application has such caches whose use is not reported. */
-    protected boolean hasUnseenCache() {
-        return false;
-    }
-
     @Override
     public void report(Finding finding, String subject) {
         switch (finding) {
@@ -115,7 +119,7 @@ public class JtaChecks implements Diagnostics {
             case UNSAFE_ORDER -> reportDoubt(DoubtfulWork.LOCKS, "a transaction reads and writes each of " + subject + " while "
                     + "it holds locks in another. One of them commits first, so the next holder of its locks misses the other "
                     + "writes. Lock each row in its own database, with SELECT FOR UPDATE");
-            case BRIEF_LOCK -> unseen.report("a joined request takes a lock at " + subject + " that ends before its caller "
+            case BRIEF_LOCK -> reportLateCommit("a joined request takes a lock at " + subject + " that ends before its caller "
                     + "commits, so the lock's next holder misses its writes. Use SELECT FOR UPDATE in the database that the "
                     + "request writes");
             case MAPPER_CACHE -> reportListedDoubt(DoubtfulWork.CACHES, "a joined request writes, but MyBatis's second-level "

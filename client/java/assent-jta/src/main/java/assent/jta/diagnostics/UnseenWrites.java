@@ -1,6 +1,5 @@
 package assent.jta.diagnostics;
 
-import assent.client.AssentException;
 import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
@@ -17,15 +16,12 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
 
 /**
  * Judges work that may miss a write of its own transaction, by comparing the {@code WrittenTables} of other requests with the
  * tables of each statement.
  */
 public final class UnseenWrites {
-    private static final String DECLARATION = ". If the work is correct, set assent.propagation.unseen-writes=allow";
-
     private final AssentJta jta;
     private final JtaChecks checks;
     /** The outermost transaction of this thread whose requests have written. */
@@ -53,7 +49,8 @@ public final class UnseenWrites {
     public void checkRequest(GlobalTransaction current, String service) {
         GlobalTransaction caller = findSuspendedCaller(current);
         if (caller != null && TransactionFacts.of(caller).writtenServices.contains(service)) {
-            report("a method with REQUIRES_NEW or NOT_SUPPORTED sends a request to " + service.replaceFirst(".*@", "")
+            checks.reportLateCommit("a method with REQUIRES_NEW or NOT_SUPPORTED sends a request to "
+                    + service.replaceFirst(".*@", "")
                     + ", which neither sees nor can change what a request of the suspended transaction has written there");
         }
     }
@@ -81,7 +78,8 @@ public final class UnseenWrites {
         Pool.Lease lease = request.completion.findLease(resource);
         if (!TableWatch.isPlainInsert(sql)) {
             if (lease != null && !session.isMysql() && !lease.tables.listWrites().isEmpty()) {
-                report(describeMiss(WrittenTables.describeDatabase(resource, "the statement runs outside any transaction")));
+                checks.reportLateCommit(describeMiss(WrittenTables.describeDatabase(resource,
+                        "the statement runs outside any transaction")));
             }
             compare(listHidden(null), pool, session, List.of(), List.of(sql == null ? Catalog.UNKNOWN : sql));
         }
@@ -109,7 +107,7 @@ public final class UnseenWrites {
             throws SQLException {
         String place = WrittenTables.findHidden(hidden, pool.resource, pool.catalog, session, tables, statements);
         if (place != null) {
-            report(describeMiss(place));
+            checks.reportLateCommit(describeMiss(place));
         }
     }
 
@@ -123,21 +121,8 @@ public final class UnseenWrites {
     /** A joined request has written. */
     void checkCaches() {
         if (jta.caches.stream().anyMatch(BooleanSupplier::getAsBoolean)) {
-            report("a joined request writes, but Hibernate's second-level cache does not learn of the commit, and may keep the "
-                    + "old rows. Do not cache entities or queries that joined requests change");
+            checks.reportLateCommit("a joined request writes, but Hibernate's second-level cache does not learn of the commit, "
+                    + "and may keep the old rows. Do not cache entities or queries that joined requests change");
         }
-    }
-
-    void report(String reason) {
-        if (jta.refusesUnseenWrites || !jta.allowsUnseenWrites && jta.framework.refusesAllDoubts()) {
-            throw checks.failRequest(new AssentException("CONFLICT", reason + DECLARATION, null));
-        } else if (!jta.allowsUnseenWrites) {
-            DoubtPolicy.logFinding(addRoute(reason) + DECLARATION);
-        }
-    }
-
-    private String addRoute(String reason) {
-        Supplier<String> route = jta.requests.get() == null ? null : TransactionFacts.of(jta.requests.get()).route;
-        return route == null ? reason : reason + " (route: " + route.get() + ")";
     }
 }

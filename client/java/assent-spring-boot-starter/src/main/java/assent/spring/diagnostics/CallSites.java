@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.stream.Stream;
 
 /** Remembers how the application has entered the guard for recent calls. A true repetition enters it in the same way. */
 final class CallSites {
@@ -90,12 +91,7 @@ final class CallSites {
     }
 
     private static boolean hasPrefix(String className, String[] prefixes) {
-        for (String prefix : prefixes) {
-            if (className.startsWith(prefix)) {
-                return true;
-            }
-        }
-        return false;
+        return Stream.of(prefixes).anyMatch(className::startsWith);
     }
 
     /** Adds the plain values that a lambda has captured, and returns the application's classes among the others. */

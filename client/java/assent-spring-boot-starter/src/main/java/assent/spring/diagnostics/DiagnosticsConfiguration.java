@@ -1,11 +1,15 @@
 package assent.spring.diagnostics;
 
+import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.diagnostics.DoubtPolicy;
+import assent.jta.diagnostics.SentRequests;
+import assent.jta.diagnostics.TransactionFacts;
 import assent.spring.diagnostics.steps.RejectedResults;
 import assent.spring.diagnostics.steps.StepDiagnostics;
 import assent.spring.diagnostics.web.WebDiagnostics;
 import assent.spring.internal.boot.AssentProperties;
+import assent.spring.internal.pools.SpringFramework;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
@@ -33,8 +37,24 @@ public class DiagnosticsConfiguration {
         DoubtPolicy doubts = new DoubtPolicy();
         doubts.setIntended(properties::intended);
         doubts.setRefused(properties.refused(), properties.refusesAllDoubts());
-        doubts.setRefuser(properties.isPedantic() ? new CommitRefuser(beans) : null);
+        doubts.setRefuser(properties.isPedantic() ? refusal -> refuseCommit(beans, refusal) : null);
         return doubts;
+    }
+
+    /** Makes the commit of the thread's transaction fail, whichever manager has begun it. */
+    private static void refuseCommit(ListableBeanFactory beans, AssentException refusal) {
+        Runnable check = () -> {
+            if (!SentRequests.hasAny()) { // no rollback undoes them, and a repetition would send them again
+                throw refusal;
+            }
+        };
+        AssentJta jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
+        if (jta != null && jta.currentTransaction() != null) {
+            TransactionFacts facts = TransactionFacts.of(jta.currentTransaction());
+            facts.lastCheck = facts.lastCheck == null ? check : facts.lastCheck;
+        } else if (SpringFramework.hasSpringTransaction()) {
+            LocalChecks.find().addRefusal(check);
+        }
     }
 
     @Bean

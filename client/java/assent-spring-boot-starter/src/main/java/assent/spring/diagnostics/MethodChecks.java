@@ -35,7 +35,6 @@ public final class MethodChecks extends JtaChecks implements MethodObserver, Sma
     private final WorkerWrites workers;
     private final MonitorCheck inLibrary;
     private final MonitorCheck inCallers;
-    private volatile boolean hasUnseenCache;
 
     /** Of an outermost method, which would have begun a transaction without the library's. {@code method} may be null. */
     private record Deadline(TransactionStatus status, String method, long nanoTime) {
@@ -56,20 +55,10 @@ public final class MethodChecks extends JtaChecks implements MethodObserver, Sma
     }
 
     @Override
-    protected boolean hasUnseenCache() {
-        return hasUnseenCache;
-    }
-
-    /** The thread runs the callback of a step. */
-    public void noteArrival() {
-        WorkerWrites.noteArrival();
-    }
-
-    @Override
     public void noteBegin(GlobalTransaction transaction) {
         super.noteBegin(transaction);
         if (transaction.completion.nested) {
-            noteArrival();
+            WorkerWrites.noteArrival();
         }
         workers.noteTransaction();
     }

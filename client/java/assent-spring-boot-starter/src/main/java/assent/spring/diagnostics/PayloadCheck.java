@@ -34,7 +34,7 @@ import org.springframework.util.ReflectionUtils;
 import org.springframework.util.StringUtils;
 
 /** Finds a payload whose JSON lacks a part of it. Jackson silently skips a private field that has no getter. */
-final class PayloadCheck {
+record PayloadCheck(DoubtPolicy doubts) {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final JsonFactory JSON = new JsonFactory();
     private static final int OBJECTS_MAX = 100;
@@ -54,13 +54,7 @@ final class PayloadCheck {
         }
     };
 
-    private final DoubtPolicy doubts;
-
     private record Member(Field field, String name, boolean isOverlooked) {
-    }
-
-    PayloadCheck(DoubtPolicy doubts) {
-        this.doubts = doubts;
     }
 
     void check(Object payload, String json) {

@@ -27,7 +27,7 @@ import org.springframework.util.ReflectionUtils;
  * Refuses the writes of worker threads, which no rollback of a call that has handed them the work undoes. If that call is known
  * and is a step, it decides. With a list of the threads that do independent work, the writes of all others are refused.
  */
-final class WorkerWrites implements BeanPostProcessor, WriteRule {
+public final class WorkerWrites implements BeanPostProcessor, WriteRule {
     /** The origin of work that belongs to no call. */
     private static final Origin INDEPENDENT = new Origin() { };
     private static final System.Logger LOG = System.getLogger("assent.diagnostics");
@@ -82,7 +82,7 @@ final class WorkerWrites implements BeanPostProcessor, WriteRule {
     }
 
     /** A call has come from outside the process, so this thread is no worker. */
-    static void noteArrival() {
+    public static void noteArrival() {
         IS_WORKER.set(false);
     }
 

@@ -46,26 +46,22 @@ final class StepSettings {
         return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class).key();
     }
 
-    Map<String, StepContext> contexts() {
-        return contexts.obtain();
-    }
-
     void storeContexts(ObjectNode payload) {
-        contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
+        contexts.obtain().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
     }
 
     void restoreContexts(String step, JsonNode payload) {
         payload.path("context").properties().forEach(stored -> {
-            if (!contexts().containsKey(stored.getKey())) {
+            if (!contexts.obtain().containsKey(stored.getKey())) {
                 throw new IllegalArgumentException("the step " + step + " has stored a value for the StepContext bean '"
                         + stored.getKey() + "', which no longer exists");
             }
-            contexts().get(stored.getKey()).setter().accept(stored.getValue().textValue());
+            contexts.obtain().get(stored.getKey()).setter().accept(stored.getValue().textValue());
         });
     }
 
     void clearContexts() {
-        contexts().values().forEach(context -> context.setter().accept(null));
+        contexts.obtain().values().forEach(context -> context.setter().accept(null));
     }
 
     StepObserver findObserver() {
@@ -91,7 +87,7 @@ final class StepSettings {
             return "this is no servlet application, so it cannot serve the callbacks. Add spring-boot-starter-web, or set "
                     + "assent.steps.served-elsewhere=true if other instances do";
         }
-        return contexts().isEmpty() && ClassUtils.isPresent(TENANT_RESOLVER, null)
+        return contexts.obtain().isEmpty() && ClassUtils.isPresent(TENANT_RESOLVER, null)
                 && BootClasses.hasBean(beans, ClassUtils.resolveClassName(TENANT_RESOLVER, null))
                 ? "Hibernate has tenants, but the callbacks would run without one. Declare the tenant as a StepContext bean"
                 : null;

@@ -313,7 +313,7 @@ public final class GlobalTransaction implements Transaction {
 
     @Override
     public boolean enlistResource(XAResource xa) throws SystemException {
-        Resource resource = xa instanceof NamedXAResource named ? jta.findResource(named.getName()) : null;
+        Resource resource = xa instanceof NamedXAResource named ? jta.resources.get(named.getName()) : null;
         if (resource == null) {
             throw new SystemException("nothing could recover " + xa + ": use AssentJta.dataSource() or AssentJms");
         }

@@ -69,13 +69,13 @@ public abstract class TransactionEngine
     public final AssentClient client;
     public final Duration defaultTimeout;
     protected final TransactionManagerImpl geronimo;
+    final Map<String, Resource> resources = new ConcurrentHashMap<>();
     public final Recovery recovery;
     public final Statistics statistics = new Statistics();
     public volatile Framework framework = Framework.NONE;
     public volatile Diagnostics diagnostics = Diagnostics.NONE;
     /** It leaves the databases to the application's own transaction managers; see {@link LocalDecision}. */
     public volatile boolean isLocal;
-    private final Map<String, Resource> resources = new ConcurrentHashMap<>();
     private final List<Runnable> closers = new CopyOnWriteArrayList<>();
     private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1, JtaSupport.daemons("timeout"));
     private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, JtaSupport.daemons("recovery"),
@@ -343,10 +343,6 @@ public abstract class TransactionEngine
         }
         resource.startLookup();
         return resource;
-    }
-
-    public Resource findResource(String name) {
-        return resources.get(name);
     }
 
     public void onClose(Runnable closer) {

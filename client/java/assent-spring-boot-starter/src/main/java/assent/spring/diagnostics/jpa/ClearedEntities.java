@@ -4,8 +4,10 @@ import assent.client.internal.Synchronizations;
 import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.DoubtPolicy;
 import assent.spring.internal.jpa.DirtyValues;
+import assent.spring.internal.pools.SpringFramework;
 import java.util.IdentityHashMap;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.hibernate.FlushMode;
 import org.hibernate.engine.spi.EntityEntry;
@@ -44,26 +46,20 @@ public final class ClearedEntities implements TransactionSynchronization {
     }
 
     static void install(EventListenerRegistry events, DoubtPolicy doubts) {
-        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
-            ClearedEntities watch = find(event.getSession(), doubts);
-            if (watch != null) {
-                watch.noteLoad(event.getEntity());
-            }
-        });
-        events.getEventListenerGroup(EventType.EVICT).appendListener(event -> {
-            ClearedEntities watch = find(event.getSession(), doubts);
-            if (watch != null) { // the application means to drop the changes of this one
-                watch.loaded.remove(event.getObject());
-                watch.readOnlyLoads.remove(event.getObject());
-            }
-        });
+        events.getEventListenerGroup(EventType.POST_LOAD)
+                .appendListener(event -> visit(event.getSession(), doubts, watch -> watch.noteLoad(event.getEntity())));
+        events.getEventListenerGroup(EventType.EVICT).appendListener(event -> visit(event.getSession(), doubts, watch -> {
+            watch.loaded.remove(event.getObject()); // the application means to drop the changes of this one
+            watch.readOnlyLoads.remove(event.getObject());
+        }));
         events.getEventListenerGroup(EventType.REFRESH).prependListener(new RefreshEventListener() {
             @Override
             public void onRefresh(RefreshEvent event) {
-                ClearedEntities watch = find(event.getSession(), doubts);
-                if (watch != null && isUnwritten(event.getObject(), watch.loaded.get(event.getObject()))) {
-                    watch.refreshed = watch.loaded.get(event.getObject());
-                }
+                visit(event.getSession(), doubts, watch -> {
+                    if (isUnwritten(event.getObject(), watch.loaded.get(event.getObject()))) {
+                        watch.refreshed = watch.loaded.get(event.getObject());
+                    }
+                });
             }
 
             /** A cascade. */
@@ -72,12 +68,8 @@ public final class ClearedEntities implements TransactionSynchronization {
                 onRefresh(event);
             }
         });
-        events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
-            ClearedEntities watch = find(event.getSession(), doubts);
-            if (watch != null) {
-                watch.checkEntities();
-            }
-        });
+        events.getEventListenerGroup(EventType.CLEAR)
+                .appendListener(event -> visit(event.getSession(), doubts, ClearedEntities::checkEntities));
     }
 
     /** For the library, which imitates the end of a method's own transaction. */
@@ -88,16 +80,13 @@ public final class ClearedEntities implements TransactionSynchronization {
         }
     }
 
-    /** Null unless the thread has a transaction that may write. */
-    private static ClearedEntities find(SessionImplementor session, DoubtPolicy doubts) {
-        if (session == null || !TransactionSynchronizationManager.isSynchronizationActive()
-                || !TransactionSynchronizationManager.isActualTransactionActive()
-                || session.getHibernateFlushMode() == FlushMode.MANUAL
-                        && TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
-            return null;
+    /** Does nothing unless the thread has a transaction that may write. */
+    private static void visit(SessionImplementor session, DoubtPolicy doubts, Consumer<ClearedEntities> visitor) {
+        if (session != null && SpringFramework.hasSpringTransaction() && !(session.getHibernateFlushMode() == FlushMode.MANUAL
+                && TransactionSynchronizationManager.isCurrentTransactionReadOnly())) {
+            visitor.accept(Synchronizations.obtain(ClearedEntities.class, each -> each.session == session,
+                    () -> new ClearedEntities(doubts, session)));
         }
-        return Synchronizations.obtain(ClearedEntities.class, each -> each.session == session,
-                () -> new ClearedEntities(doubts, session));
     }
 
     private void noteLoad(Object entity) {

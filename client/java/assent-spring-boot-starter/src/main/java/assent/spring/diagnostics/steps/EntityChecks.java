@@ -23,21 +23,13 @@ import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.util.ReflectionUtils;
 
 /** Compares the entities that a step or callback writes with those of its caller and of its result. It needs Hibernate. */
-final class EntityChecks {
-    private final JtaChecks checks;
-    private final AssentJta jta;
-
+record EntityChecks(JtaChecks checks, AssentJta jta) {
     /** The fields of the entities in the result that a callback has got, and the entities that it has written. */
     record GivenResult(List<StepEntities.Value> values, Doubt doubt, Set<Object> written) {
         GivenResult(Object result, Doubt doubt) {
             this(StepEntities.listValues(new Object[] {StepEntities.unwrap(result)}, 0), doubt,
                     Collections.newSetFromMap(new IdentityHashMap<>()));
         }
-    }
-
-    EntityChecks(JtaChecks checks) {
-        this.checks = checks;
-        this.jta = checks.jta;
     }
 
     /** The check of an update precedes the library's listener, which changes the returned entities. */

@@ -6,9 +6,10 @@ import assent.jta.DoubtfulWork;
 import assent.jta.diagnostics.Changes;
 import assent.jta.diagnostics.Doubt;
 import assent.jta.diagnostics.DoubtPolicy;
+import assent.jta.diagnostics.JtaChecks;
 import assent.jta.diagnostics.SentRequests;
 import assent.jta.internal.engine.StepTransactions;
-import assent.spring.diagnostics.MethodChecks;
+import assent.spring.diagnostics.WorkerWrites;
 import assent.spring.diagnostics.web.CallbackRequests;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
@@ -35,13 +36,13 @@ import org.springframework.util.function.SingletonSupplier;
 public final class StepDiagnostics implements StepObserver, SmartInitializingSingleton {
     private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.web.context.request.WebRequest", null);
 
-    private final MethodChecks checks;
+    private final JtaChecks checks;
     private final ListableBeanFactory beans;
     private final List<String> reviewed;
     private final SingletonSupplier<StepTransactions> keys;
     private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
 
-    public StepDiagnostics(MethodChecks checks, ListableBeanFactory beans, List<String> reviewed) {
+    public StepDiagnostics(JtaChecks checks, ListableBeanFactory beans, List<String> reviewed) {
         this.checks = checks;
         this.beans = beans;
         this.keys = SingletonSupplier.of(() -> new StepTransactions(checks.jta,
@@ -52,7 +53,7 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
     @Override
     public void afterSingletonsInstantiated() {
         if (BootClasses.HAS_HIBERNATE) {
-            new EntityChecks(checks).install(beans);
+            new EntityChecks(checks, checks.jta).install(beans);
         }
     }
 
@@ -81,7 +82,7 @@ public final class StepDiagnostics implements StepObserver, SmartInitializingSin
 
     @Override
     public Run openCallback(StepMethod step, DataSource source, Call call, JsonNode payload, JsonNode result, StepJson json) {
-        checks.noteArrival();
+        WorkerWrites.noteArrival();
         if (payload.path("confirms").asBoolean(step.confirm != null) != (step.confirm != null)) {
             createDoubt(step).reportEarly("the step " + step.name + " has changed between @SagaStep and @TccStep since an "
                     + "unfinished call, whose callback may now undo other work. Check that transaction's rows, and give such a "

@@ -16,13 +16,8 @@ import org.springframework.web.servlet.config.annotation.WebMvcConfigurer;
  * Watches the handler of a participant's call or a joined request. It sees an exception before an {@code @ExceptionHandler}
  * does.
  */
-final class HandlerInterceptors implements WebMvcConfigurer, AsyncHandlerInterceptor, HandlerExceptionResolver, Ordered {
-    private final Handlers handlers;
-
-    HandlerInterceptors(Handlers handlers) {
-        this.handlers = handlers;
-    }
-
+record HandlerInterceptors(Handlers handlers) implements WebMvcConfigurer, AsyncHandlerInterceptor, HandlerExceptionResolver,
+        Ordered {
     @Override
     public int getOrder() {
         return HIGHEST_PRECEDENCE;

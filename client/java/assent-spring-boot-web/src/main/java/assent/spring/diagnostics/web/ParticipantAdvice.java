@@ -18,15 +18,9 @@ import org.springframework.web.servlet.mvc.method.annotation.ResponseBodyAdvice;
 
 /** Checks a participant's status before its body, after which it cannot change. An exception handler passes here too. */
 @ControllerAdvice
-final class ParticipantAdvice implements ResponseBodyAdvice<Object> {
+record ParticipantAdvice(Handlers handlers) implements ResponseBodyAdvice<Object> {
     /** As in DTM, these words override a status of 200, as the body or as its result. */
     private static final Pattern RESULT_WORD = Pattern.compile("(?:^|[Rr]esult\"?\\s*[=:])\\s*\"?(?:FAILURE|ONGOING)\\b");
-
-    private final Handlers handlers;
-
-    ParticipantAdvice(Handlers handlers) {
-        this.handlers = handlers;
-    }
 
     @Override
     public boolean supports(MethodParameter result, Class<? extends HttpMessageConverter<?>> converter) {
