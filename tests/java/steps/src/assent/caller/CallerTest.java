@@ -58,6 +58,8 @@ import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.context.request.RequestContextHolder;
+import org.springframework.web.context.request.ServletRequestAttributes;
 
 /** With {@code assent.jta=false}, an order row exists exactly if its transaction has committed and its steps stand. */
 class CallerTest {
@@ -445,6 +447,21 @@ class CallerTest {
         });
         requireOutcome(shop, commits);
         assertEquals(commits, withJta.hasOrder(id));
+    }
+
+    @Test
+    void calledServicesLearnThatTheCallerDecides() {
+        Instance shop = SHOPS.get(2);
+        List<String> seen = new CopyOnWriteArrayList<>();
+        Runnable readHeader = () -> seen.add(((ServletRequestAttributes) RequestContextHolder.currentRequestAttributes())
+                .getRequest().getHeader("Assent-Decided-By"));
+        for (List<Instance> pair : List.of(List.of(shop, withJta), List.of(withJta, shop))) {
+            pair.get(0).run(status -> pair.get(0).call(pair.get(1), () -> {
+                readHeader.run();
+                pair.get(1).call(findOther(shop), readHeader);
+            }));
+        }
+        assertEquals("[caller, caller, null, null]", seen.toString());
     }
 
     @ParameterizedTest

@@ -56,6 +56,7 @@ public final class AssentPropagation {
     public static final String RAN_STEP_HEADER = "Assent-Ran-Step";
     public static final String STEP_TABLES_HEADER = "Assent-Step-Tables";
     public static final String WRITTEN_TABLES_HEADER = "Assent-Written-Tables";
+    public static final String DECIDED_BY_HEADER = "Assent-Decided-By";
     private static final String FAILED_TRANSACTION = "25P02";
     private static final int UNAUTHORIZED = 401;
     private static final int NOT_FOUND = 404;
@@ -264,11 +265,12 @@ public final class AssentPropagation {
             return header;
         }
 
-        /** All headers of the request: {@link #TRANSACTION_HEADER}, and those that describe the cluster and earlier writes. */
+        /** All headers of the request: {@link #TRANSACTION_HEADER}, and those that describe the cluster and the transaction. */
         public Map<String, String> headers() {
             Map<String, String> headers = new HashMap<>(Map.of(TRANSACTION_HEADER, header));
             headers.compute(CLUSTER_HEADER, (name, none) -> cluster);
             headers.compute(WRITTEN_TABLES_HEADER, (name, none) -> writtenTables);
+            headers.compute(DECIDED_BY_HEADER, (name, none) -> transaction.isDecidedByCaller ? "caller" : null);
             return headers;
         }
 
@@ -409,6 +411,11 @@ public final class AssentPropagation {
         /** Call it before the handler, with the request's {@link #WRITTEN_TABLES_HEADER} or null. */
         public void noteWrittenTables(String value) {
             transaction.hiddenWrites.addAll(WrittenTables.parse(value));
+        }
+
+        /** The same for {@link #DECIDED_BY_HEADER}, which its own requests pass on. */
+        public void noteDecidedBy(String value) {
+            transaction.isDecidedByCaller = "caller".equals(value);
         }
 
         /** After the vote: the value of the response's {@link #WRITTEN_TABLES_HEADER}, or null if it has none. */

@@ -80,6 +80,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             joined = propagation.join(header, request.getHeader(AssentPropagation.CLUSTER_HEADER), request.getMethod(),
                     listTargets(request));
             joined.noteWrittenTables(request.getHeader(AssentPropagation.WRITTEN_TABLES_HEADER));
+            joined.noteDecidedBy(request.getHeader(AssentPropagation.DECIDED_BY_HEADER));
             JoinedResponse buffer = new JoinedResponse(request, response, joined);
             try {
                 handle(joined, request, buffer, chain);

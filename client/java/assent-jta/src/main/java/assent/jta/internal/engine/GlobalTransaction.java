@@ -61,6 +61,8 @@ public final class GlobalTransaction implements Transaction {
     /** By session, what repeats a flush that has run within the commit. */
     public final Map<Object, Runnable> flushes = new LinkedHashMap<>();
     public boolean isCompleting;
+    /** Whether a {@link LocalDecision} decides it, here or in a calling service. */
+    public boolean isDecidedByCaller;
     /** Why it was first marked for rollback, or null if no reason was given. */
     public volatile Throwable firstFailure;
     /** Set if a statement has waited for an earlier request of the same transaction. */

@@ -42,6 +42,7 @@ public final class LocalDecision {
         this.outer = jta.suspend();
         jta.begin(timeout, null);
         this.transaction = jta.requireTransaction();
+        transaction.isDecidedByCaller = true;
     }
 
     /** Throws unless the local transaction may commit. Afterwards this process applies no timeout. */
