@@ -5,7 +5,11 @@
  * next one.  A single client never waits.  While PIPELINE_ENTRIES of ours are between submit and apply,
  * further ones wait until one comes back or enough of them have gathered.  So an idle log adds no delay,
  * and a busy one makes entries of many commands instead of many entries, of which each costs a write to
- * the disk and a message to each follower. */
+ * the disk and a message to each follower.
+ *
+ * A steady stream below saturation would still make an entry of every few commands.  So after an entry of
+ * several, the next one lingers.  That only slows down clients which all wait for their responses, and these
+ * show by the silence in which it ends. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +25,13 @@
 /* Commands of a crowd wait for each other until there are so many, and no longer than this. */
 #define GATHER_COMMANDS 32
 #define GATHER_US       200
+/* An entry lingers until so long after the one before it, or until it has so many commands. */
+#define LINGER_US       2000
+#define LINGER_COMMANDS 64
+/* After so many waits in a row whose end brought no command for so long, none lingers for a while. */
+#define SILENT_WAITS_MAX 3
+#define SILENCE_US       500
+#define LINGER_PAUSE_US  1000000
 /* Entries of one submit; the core's scratch arrays grow with it. */
 #define SUBMIT_ENTRIES_MAX 64
 /* Commands of one call of apply: one transaction of the application.  A call cannot be interrupted,
@@ -193,7 +204,7 @@ int raftlog_propose(struct raftlog *log, struct raftlog_propose *req, struct ass
 
 static void stage_clear(struct proposals *p)
 {
-    p->n = p->looked = 0;
+    p->n = p->looked = p->linger.commands = 0;
     p->bytes_used = 0;
 }
 
@@ -288,6 +299,8 @@ static bool submit_some(struct raftlog *log)
     if (rv == 0) {
         submitted(log, first, entries, counts, n);
         p->crowd = at > 1;
+        p->linger.until_us = log_now_us() + LINGER_US;
+        p->linger.commands = 0;
         stage_shift(p, at, byte);
     } else if (rv != ASSENT_BUSY) { /* BUSY: they wait for the log to drain */
         stage_clear(p);
@@ -308,9 +321,33 @@ void proposals_look(struct raftlog *log)
     p->looked = p->n;
 }
 
+/* Should the staged commands wait for more? */
+static bool decide_linger(struct proposals *p)
+{
+    struct lingering *l = &p->linger;
+    const uint64_t now_us = log_now_us();
+    if (p->n > l->commands)
+        l->arrived_us = now_us;
+    const bool has_lingered = l->commands > 0;
+    const bool lingers =
+        p->crowd && p->n < LINGER_COMMANDS && now_us < l->until_us && now_us >= l->paused_until_us;
+    l->commands = lingers ? p->n : 0;
+    if (has_lingered && !lingers)
+        l->silent_waits = now_us - l->arrived_us > SILENCE_US ? l->silent_waits + 1 : 0;
+    if (l->silent_waits == SILENT_WAITS_MAX) {
+        l->silent_waits = 0;
+        l->paused_until_us = now_us + LINGER_PAUSE_US;
+    }
+    return lingers;
+}
+
 void proposals_flush(struct raftlog *log)
 {
     struct proposals *p = &log->proposals;
+    if (p->n > 0 && p->bytes_used < PIPELINE_BYTES && decide_linger(p)) {
+        p->gathers = false; /* the loop may sleep */
+        return;
+    }
     while (p->n > 0 && !log->stopped) {
         bool hold = (p->gathers || p->flights_n >= PIPELINE_ENTRIES) && p->bytes_used < PIPELINE_BYTES;
         if (hold || !submit_some(log))

@@ -199,12 +199,15 @@ void effects_close(struct raftlog *log)
 
 static void on_timer(uv_timer_t *timer);
 
-/* Follow the core's deadline.  It mostly moves away, so the timer is left alone until it fires
+/* Follow the core's deadline, and that of a lingering entry.  It mostly moves away, so the timer is left alone until it fires
  * too early.  A deadline that has passed fires in a millisecond, and turns in between must not
  * push it away again. */
 static void rearm(struct raftlog *log, bool fired)
 {
     uint64_t deadline = core_deadline_ms(log->core);
+    const struct lingering *linger = &log->proposals.linger;
+    if (linger->commands > 0 && linger->until_us / 1000 + 1 < deadline)
+        deadline = linger->until_us / 1000 + 1;
     uint64_t now = log_now_ms();
     uint64_t want = deadline > now ? deadline : now + 1;
     if (!fired && log->timer_ms != 0 && log->timer_ms <= want)

@@ -102,6 +102,37 @@ static void proposals_of_a_crowd_share_entries(void **state)
     assert_true(shared);
 }
 
+/* As if the entry before had just been submitted.  Returns whether the `n` commands have waited for more. */
+static bool propose_after_entry(struct node *l, unsigned n)
+{
+    struct proposals *staged = &l->log->proposals;
+    struct proposal p[2];
+    for (unsigned i = 0; i < n; i++)
+        assert_int_equal(propose(l, &p[i], "soon"), 0);
+    staged->linger.until_us = log_now_us() + 2000;
+    proposals_flush(l->log);
+    const bool has_lingered = staged->n > 0;
+    until(p[0].done && p[n - 1].done);
+    return has_lingered;
+}
+
+static void entries_linger_unless_their_clients_are_alone_or_all_waiting(void **state)
+{
+    (void)state;
+    cluster_open(1);
+    struct node *l = await_leader();
+    for (int i = 0; i < 10; i++)
+        assert_false(propose_after_entry(l, 1));
+    int waits = 0;
+    for (int rounds = 0; l->log->proposals.linger.paused_until_us == 0; rounds++) {
+        assert_true(rounds < 1000);
+        waits += propose_after_entry(l, 2);
+    }
+    assert_true(waits >= 3);
+    l->log->proposals.linger.paused_until_us = UINT64_MAX; /* however slow this machine is */
+    assert_false(propose_after_entry(l, 2));
+}
+
 static void a_follower_refuses_proposals(void **state)
 {
     (void)state;
@@ -427,6 +458,7 @@ int main(int argc, char **argv)
         CLAIM(three_nodes_agree),
         CLAIM(proposals_of_one_turn_share_entries),
         CLAIM(proposals_of_a_crowd_share_entries),
+        CLAIM(entries_linger_unless_their_clients_are_alone_or_all_waiting),
         CLAIM(a_follower_refuses_proposals),
         CLAIM(large_commands_pass),
         CLAIM(the_queue_is_bounded),
