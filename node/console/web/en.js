@@ -294,6 +294,7 @@ export const en = {
     "capacity.resource.calls": "Call thread",
     "capacity.resource.log": "Log writer",
     "capacity.resource.store": "Store",
+    "capacity.resource.http": "HTTP threads",
     "capacity.utilization": "Utilization",
     "capacity.busy": "Busy",
     "capacity.namespace": "Busiest namespaces",

@@ -289,6 +289,7 @@ export const zh = {
     "capacity.resource.calls": "调用线程",
     "capacity.resource.log": "日志写入线程",
     "capacity.resource.store": "存储",
+    "capacity.resource.http": "HTTP 线程",
     "capacity.utilization": "利用率",
     "capacity.busy": "繁忙时间占比",
     "capacity.namespace": "最繁忙的命名空间",
