@@ -105,12 +105,25 @@ static void show_json_with_waits(struct piece shown, const json_t *waits)
     free(member);
 }
 
-static void remove_unknown_times(json_t *wait)
+/* The table has no room for the URL of a queue or topic. */
+static void show_queues(const json_t *waits)
 {
-    static const char *const times[] = {"sinceUs", "untilUs"};
-    for (size_t i = 0; i < sizeof times / sizeof times[0]; i++)
-        if (json_integer_value(json_object_get(wait, times[i])) == 0)
-            (void)json_object_del(wait, times[i]);
+    bool has_queue = false;
+    for (size_t i = 0; i < json_array_size(waits); i++) {
+        const json_t *wait = json_array_get(waits, i);
+        if (json_integer_value(json_object_get(wait, "sinceUs")) == 0 ||
+            json_string_length(json_object_get(wait, "target")) == 0)
+            continue;
+        json_t *queue =
+            json_pack("{sOsOsO}", "step", json_object_get(wait, "branch"), "waitsOn",
+                      json_object_get(wait, "target"), "sinceUs", json_object_get(wait, "sinceUs"));
+        (void)putchar('\n');
+        show_value(queue, NULL);
+        json_decref(queue);
+        has_queue = true;
+    }
+    if (has_queue)
+        (void)puts("\n`assentctl txn retry` publishes it again, and `txn back` rolls the saga back.");
 }
 
 enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer *a)
@@ -123,9 +136,11 @@ enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer
         code = show_answer(ctl, a, NULL);
     if (!ctl->json && json_array_size(waits) > 0) {
         for (size_t i = 0; i < json_array_size(waits); i++)
-            remove_unknown_times(json_array_get(waits, i));
+            if (json_integer_value(json_object_get(json_array_get(waits, i), "untilUs")) == 0)
+                (void)json_object_del(json_array_get(waits, i), "untilUs");
         (void)puts("\nwaits for");
-        show_value(waits, "reason branch message sinceUs untilUs");
+        show_value(waits, "reason branch message untilUs");
+        show_queues(waits);
     }
     json_decref(waits);
     return code;

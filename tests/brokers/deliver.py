@@ -10,6 +10,7 @@ import http.server
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -111,6 +112,25 @@ class Cases:
                 2, first.headers["id"], "application/json"), first
         journal = b"".join(file.read_bytes() for file in self.cluster.find_leader().data.glob("log/journal*"))
         assert self.locate("content").encode() in journal and b"confidential" not in journal
+
+    def case_step(self):
+        """The message of a saga's step, and what the operator sees while no consumer acknowledges it."""
+        self.create("steps")
+        url = self.locate("steps")
+        self.cluster.call("POST", "/transaction/saga", {"xid": "saga", "steps": [
+            {"actionUrl": url, "compensateUrl": url, "acknowledgeMs": 600000, "payload": 1, "keepResult": True}]})
+        until(lambda: self.show("saga")["branches"][0]["status"] == "ACCEPTED", "the broker confirms the action")
+        shown = self.cluster.ctl("txn", "show", "saga", check=True).stdout
+        assert re.search(rf"^waitsOn +{re.escape(url)}\nsinceUs +20", shown, re.MULTILINE), shown
+        self.cluster.call("POST", "/transaction/rollback", {"xid": "saga"})
+        action, compensation = until(lambda: (found := self.broker.read("steps"))[1:] and found, "the compensation follows")[:2]
+        assert [(m.key, m.headers["Assent-Op"], m.headers["Assent-Body"]) for m in (action, compensation)] == [
+            ("saga", "action", "payload"), ("saga", "compensate", "envelope")], (action, compensation)
+        assert action.headers["Assent-Message-Id"] != compensation.headers["Assent-Message-Id"]
+        assert json.loads(compensation.value) == {"payload": 1, "resultKind": "UNKNOWN", "result": None}, compensation
+        assert self.show("saga")["status"] == "ROLLING_BACK"
+        done = {"xid": "saga", "branch": "01", "op": "compensate", "outcome": "success"}
+        assert self.cluster.call("POST", "/transaction/acknowledge", done)["status"] == "ROLLED_BACK"
 
     def send_steps(self, xid, url, *steps):
         self.cluster.call("POST", "/transaction/message", {
