@@ -28,6 +28,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -62,6 +63,15 @@ class BrokerStepTest {
     private volatile String database;
     private volatile int account;
     private DataSource source;
+
+    /** The cluster may have created the tables for an earlier test. */
+    @BeforeAll
+    static void addColumns() throws SQLException {
+        for (String url : GuardTest.databases()) {
+            World.sql(url).execute("alter table assent_branch add column if not exists result "
+                    + (url.equals(World.POSTGRESQL) ? "text" : "mediumtext"));
+        }
+    }
 
     @BeforeEach
     void startServer() throws IOException {
