@@ -1,5 +1,5 @@
-/* The delivery of a message or a saga's step to a registered broker: the same slots, time limits, circuit breakers and reports
- * as over HTTP, and the same headers. */
+/* The delivery of a message or a saga's step to a registered broker: the same slots, time limits,
+ * circuit breakers and reports as over HTTP, and the same headers. */
 #include <nettle/sha2.h>
 #include <stdio.h>
 

@@ -300,7 +300,7 @@ static void stage_keyspace(struct cache *cache, struct keyspace *keyspace)
     }
 }
 
-/* RocksDB has the batch now.  An entry that has changed since stays dirty, but its key is not vacant either. */
+/* RocksDB has the batch now.  An entry that has changed since stays dirty, but is not vacant either. */
 static void clean_keyspace(struct cache *cache, struct keyspace *keyspace)
 {
     /* A large batch may displace only half of the clean entries.  Its newest ones are those of open

@@ -62,7 +62,7 @@ static const char fixed_options[] =
     "memtable_prefix_bloom_size_ratio=0.02;memtable_whole_key_filtering=true;"
     "level_compaction_dynamic_level_bytes=true;level0_file_num_compaction_trigger=6;"
     "max_bytes_for_level_multiplier=6;compression=kLZ4Compression;"
-    /* Payloads go to blob files, which compactions rewrite only while rocks_steer_collection() has them do so. */
+    /* Payloads go to blob files, which compactions rewrite only after rocks_steer_collection(). */
     "enable_blob_files=true;blob_compression_type=kLZ4Compression;"
     "blob_garbage_collection_age_cutoff=1;blob_garbage_collection_force_threshold=0.5;";
 
@@ -216,11 +216,11 @@ static void switch_option(struct rocks *rocks, const char *name, bool *now, bool
         *now = wanted;
 }
 
-/* While it collects, RocksDB moves each blob whose key a compaction meets, whether or not its file has garbage.
+/* While it collects, RocksDB moves each blob whose key a compaction meets, even from a file without garbage.
  * So collection waits until it wins as much as it moves.  A file that has only garbage goes without it.
  *
- * It covers the files of all ages.  With random keys each table file refers to the oldest blob file, and RocksDB
- * then starts no compaction of its own for a part of them. */
+ * It covers the files of all ages.  With random keys each table file refers to the oldest blob file, and
+ * RocksDB then starts no compaction of its own for a part of them. */
 void rocks_steer_collection(struct rocks *rocks)
 {
     const uint64_t garbage = read_property(rocks, "rocksdb.live-blob-file-garbage-size");

@@ -17,7 +17,7 @@ int broker_check_target(struct apply *a, const char *field, struct assent_bytes 
 int broker_check_step(struct apply *a, struct assent_bytes url, const struct codec_node *headers);
 /* The same for both URLs of a step of the saga command. */
 int broker_check_saga_step(struct apply *a, const struct branch_plan *step);
-/* Refuses if the resource is a broker that a topic, a business type or an unfinished message or saga names. */
+/* Refuses if the resource is a broker that a topic, a business type or an unfinished transaction names. */
 int broker_check_unused(struct apply *a, struct assent_bytes resource);
 
 #endif /* STATEMACHINE_BROKER_H */
