@@ -199,7 +199,8 @@ void effects_close(struct raftlog *log)
 
 static void on_timer(uv_timer_t *timer);
 
-/* Follow the core's deadline, and that of a lingering entry.  It mostly moves away, so the timer is left alone until it fires
+/* Follow the core's deadline, or that of a lingering entry if it is earlier.
+ * The former mostly moves away, so the timer is left alone until it fires
  * too early.  A deadline that has passed fires in a millisecond, and turns in between must not
  * push it away again. */
 static void rearm(struct raftlog *log, bool fired)

@@ -1,4 +1,4 @@
-/* The HTTP door on the node's loop: its listeners, its turn and its counters.  http_private.h shows how the
+/* The HTTP server on the node's loop: its listeners, turn and counters.  http_private.h shows how the
  * other files divide the work. */
 #include "node/api/http/http.h"
 

@@ -1,4 +1,4 @@
-/* The HTTP door: libmicrohttpd on the node's loop, or on a pool of threads (`http-threads`).
+/* The HTTP server: libmicrohttpd on the node's loop, or on a pool of threads (`http-threads`).
  *
  * On each thread, each listener is a daemon whose epoll descriptor lies under one uv_poll_t.  What became
  * ready is gathered, and MHD_run() is called once per turn, after the finished requests of the turn

@@ -189,7 +189,7 @@ static void describe_request(struct exchange *ex, const char *method)
     http_connection_phase(ex->connection, 0);
 }
 
-/* Only the loop can log a request in.  So assume that it is from whoever made the connection's last one;
+/* Only the loop can log a request in.  So assume the principal of the connection's last request;
  * http_run_request() verifies that.  No JSON is parsed here before a connection has logged in. */
 static void decode_ahead(struct exchange *ex)
 {

@@ -1,4 +1,4 @@
-/* What the files of the HTTP door share: an exchange, its connection, and the thread that serves both.
+/* Shared by the files of the HTTP server: an exchange, its connection, and the thread that serves both.
  *
  *   a thread (http_thread.c, http_exchange.c)           the node's loop (http_accept.c, http_steps.c)
  *                                              <------  accepts and counts the connection

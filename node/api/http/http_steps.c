@@ -59,7 +59,7 @@ static void drop_decoded(struct exchange *ex)
     ex->decoded = false;
 }
 
-/* Drop what was decoded for somebody else, and record what to assume for the next request. */
+/* Drop what was decoded for another principal, and record what to assume for the next request. */
 static void verify_assumption(struct exchange *ex)
 {
     struct connection *c = ex->connection;

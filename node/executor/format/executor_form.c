@@ -83,7 +83,7 @@ bool call_is_broker_step(const struct sm_work *work)
     return broker_url_is(work->url) && bytes_equal(work->mode, bytes_of("SAGA"));
 }
 
-/* The header Assent-Body, by which a library tells a step from other messages, and its payload from results. */
+/* The header Assent-Body, which tells a step from other messages, and its payload from results. */
 static const char *describe_body(const struct call_form *f)
 {
     return f->envelope.size > 0 ? "envelope" : "payload";
