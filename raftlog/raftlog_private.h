@@ -99,8 +99,8 @@ struct space {
 
 /* The wait of an entry for more commands. */
 struct lingering {
-    uint32_t commands; /* that wait; 0: none does */
-    uint32_t silent_waits;
+    uint32_t commands;  /* that wait; 0: none does */
+    uint64_t wasted_us; /* by a wait, as a moving average */
     uint64_t until_us, paused_until_us;
     uint64_t arrived_us; /* of the newest command */
 };

@@ -8,11 +8,13 @@
  * the disk and a message to each follower.
  *
  * A steady stream below saturation would still make an entry of every few commands.  So after an entry of
- * several, the next one lingers.  That only slows down clients which all wait for their responses, and these
- * show by the silence in which it ends. */
+ * several, the next one lingers.  That would only slow down a thin stream, or clients that all wait for
+ * their responses, so it pauses after waits that were mostly silent.  Those clients still gain from the wait
+ * for the next turn, which needs no timer. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "raftlog/format/batch.h"
 #include "raftlog/raftlog_private.h"
@@ -28,10 +30,13 @@
 /* An entry lingers until so long after the one before it, or until it has so many commands. */
 #define LINGER_US       2000
 #define LINGER_COMMANDS 64
-/* After so many waits in a row whose end brought no command for so long, none lingers for a while. */
-#define SILENT_WAITS_MAX 3
-#define SILENCE_US       500
-#define LINGER_PAUSE_US  1000000
+/* A wait wastes the silence in which it ends, or all its time if it collects fewer commands than this. */
+#define LINGER_COMMANDS_MIN 6
+/* While the last few waits have wasted more than this on average, a pause follows each.  Timers count whole
+ * milliseconds, so even a steady stream wastes up to one. */
+#define WASTED_US       1300
+#define WASTED_WAITS    8
+#define LINGER_PAUSE_US 200000
 /* Entries of one submit; the core's scratch arrays grow with it. */
 #define SUBMIT_ENTRIES_MAX 64
 /* Commands of one call of apply: one transaction of the application.  A call cannot be interrupted,
@@ -332,11 +337,12 @@ static bool decide_linger(struct proposals *p)
     const bool lingers =
         p->crowd && p->n < LINGER_COMMANDS && now_us < l->until_us && now_us >= l->paused_until_us;
     l->commands = lingers ? p->n : 0;
-    if (has_lingered && !lingers)
-        l->silent_waits = now_us - l->arrived_us > SILENCE_US ? l->silent_waits + 1 : 0;
-    if (l->silent_waits == SILENT_WAITS_MAX) {
-        l->silent_waits = 0;
-        l->paused_until_us = now_us + LINGER_PAUSE_US;
+    if (has_lingered && !lingers) {
+        const uint64_t wasted_us =
+            p->n < LINGER_COMMANDS_MIN ? LINGER_US : MIN(now_us - l->arrived_us, LINGER_US);
+        l->wasted_us = ((WASTED_WAITS - 1) * l->wasted_us + wasted_us) / WASTED_WAITS;
+        if (l->wasted_us > WASTED_US)
+            l->paused_until_us = now_us + LINGER_PAUSE_US;
     }
     return lingers;
 }

@@ -116,6 +116,20 @@ static bool propose_after_entry(struct node *l, unsigned n)
     return has_lingered;
 }
 
+/* Ends a wait that has collected `n` commands, the last of them `silence_us` ago. */
+static void end_wait(struct node *l, unsigned n, uint64_t silence_us)
+{
+    struct lingering *linger = &l->log->proposals.linger;
+    struct proposal p[8];
+    for (unsigned i = 0; i < n; i++)
+        assert_int_equal(propose(l, &p[i], "stream"), 0);
+    linger->commands = n;
+    linger->until_us = 0;
+    linger->arrived_us = log_now_us() - silence_us;
+    proposals_flush(l->log);
+    until(p[0].done && p[n - 1].done);
+}
+
 static void entries_linger_unless_their_clients_are_alone_or_all_waiting(void **state)
 {
     (void)state;
@@ -123,13 +137,21 @@ static void entries_linger_unless_their_clients_are_alone_or_all_waiting(void **
     struct node *l = await_leader();
     for (int i = 0; i < 10; i++)
         assert_false(propose_after_entry(l, 1));
+    struct lingering *linger = &l->log->proposals.linger;
+    for (int i = 0; i < 20; i++)
+        end_wait(l, 8, 600); /* a stream that arrives in bursts */
+    assert_int_equal(linger->paused_until_us, 0);
+    for (int i = 0; i < 20; i++)
+        end_wait(l, 8, 2000); /* eight clients that all wait */
+    assert_int_not_equal(linger->paused_until_us, 0);
+    *linger = (struct lingering){0};
     int waits = 0;
-    for (int rounds = 0; l->log->proposals.linger.paused_until_us == 0; rounds++) {
+    for (int rounds = 0; linger->paused_until_us == 0; rounds++) {
         assert_true(rounds < 1000);
         waits += propose_after_entry(l, 2);
     }
     assert_true(waits >= 3);
-    l->log->proposals.linger.paused_until_us = UINT64_MAX; /* however slow this machine is */
+    linger->paused_until_us = UINT64_MAX; /* however slow this machine is */
     assert_false(propose_after_entry(l, 2));
 }
 
