@@ -21,7 +21,6 @@ sys.path.append(str(SOURCES / "tests/lib"))
 from isolation import isolate_network  # noqa: E402
 from processes import until  # noqa: E402
 
-OLD_VERSION, OLD_COMMIT = "0.2.0", "563c213b"
 SHORT_RUNS = ["http --op tick --connections 1", "http --op tick", "http --op tick --connections 256", "http --op current",
               "native --pipeline 4096", "tso --connections 1 --pipeline 16384",
               *(f"txn --op {mode}" for mode in ("saga", "dtm-saga", "saga-empty", "message", "tcc", "xa"))]
@@ -50,21 +49,8 @@ PARTS = {
 }
 
 
-def build_old_version(build: Path) -> Path:
-    """Returns its assentd, which is built once from the history."""
-    tree = build / "figures" / OLD_VERSION
-    program = tree / "build/release/node/assentd"
-    if not program.exists():
-        tree.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.run(["git", "-C", SOURCES, "archive", OLD_COMMIT], check=True, stdout=subprocess.PIPE)
-        subprocess.run(["tar", "-C", tree, "-x"], input=archive.stdout, check=True)
-        subprocess.run(["cmake", "--preset", "release"], cwd=tree, check=True, stdout=subprocess.DEVNULL)
-        subprocess.run(["ninja", "--quiet", "-C", tree / "build/release", "assentd"], check=True)
-    return program
-
-
-def measure_load(build: Path, load: str, program: Path) -> dict[str, float]:
-    command = [str(build / "tests/bench/assent-bench"), *load.split(), "--duration", "2.5", "--json", "--assentd", str(program)]
+def measure_load(build: Path, load: str) -> dict[str, float]:
+    command = [str(build / "tests/bench/assent-bench"), *load.split(), "--duration", "2.5", "--json"]
     output = subprocess.run(command, check=False, stdout=subprocess.PIPE, text=True).stdout
     results: list[dict[str, float]] = [json.loads(line) for line in output.splitlines() if '"perSecond"' in line]
     if not results or results[0]["errors"]:
@@ -73,14 +59,12 @@ def measure_load(build: Path, load: str, program: Path) -> dict[str, float]:
 
 
 def compare_requests(build: Path) -> None:
-    """Runs each short load on new clusters of this build and of the old version, by turns."""
-    programs = [build / "node/assentd", build_old_version(build)]
-    print(f"{'load':38}{'per second':>11}{'p50 ms':>8}{'p99 ms':>8}{'of ' + OLD_VERSION:>10}")
+    """Runs each short load on new clusters, and prints its medians."""
+    print(f"{'load':38}{'per second':>11}{'p50 ms':>8}{'p99 ms':>8}")
     for load in SHORT_RUNS:
-        runs = [[measure_load(build, load, program) for program in programs] for _ in range(RUNS)]
-        rate, p50, p99 = (statistics.median(new[key] for new, _ in runs) for key in ("perSecond", "p50Us", "p99Us"))
-        ratio = statistics.median(new["perSecond"] / old["perSecond"] for new, old in runs)
-        print(f"{load:38}{rate:11,.0f}{p50 / 1000:8.2f}{p99 / 1000:8.2f}{100 * ratio:8.0f} %", flush=True)
+        runs = [measure_load(build, load) for _ in range(RUNS)]
+        rate, p50, p99 = (statistics.median(run[key] for run in runs) for key in ("perSecond", "p50Us", "p99Us"))
+        print(f"{load:38}{rate:11,.0f}{p50 / 1000:8.2f}{p99 / 1000:8.2f}", flush=True)
 
 
 def is_listening(port: int) -> bool:
