@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "node/api/http/http.h"
+#include "node/api/http/http_private.h"
 #include "node/api/http/routes.h"
 #include "node/api/rpc/rpc.h"
 #include "nodes.h"
@@ -70,7 +70,7 @@ static void unfinished_uploads_have_a_total(void **state)
     struct reply r;
     (void)state;
     begin_upload(&first);
-    harness_until(&h, metrics().bodies_bytes >= 4999998);
+    harness_until(&h, metrics().bodies_bytes > 4999998 - 8192); /* a pool counts in steps of 8 KiB */
     static const char head[] = "POST " TICK " HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5000000\r\n\r\n";
     client_open(&second, &h, 0, false);
     client_send(&second, head, strlen(head));
@@ -85,15 +85,17 @@ static void unfinished_uploads_have_a_total(void **state)
     harness_until(&h, metrics().bodies_bytes == 0);
 }
 
-/* Whoever asks for much and does not take it.  The kernel keeps 4 MB of a connection, so the second answer
- * stays here. */
+/* Whoever asks for much and does not take it.  New connections inherit a small send buffer from the listener,
+ * because the kernel would otherwise take a whole answer, and the total would fall again. */
 static void answers_nobody_takes_have_a_total(void **state)
 {
     enum { BRANCHES = 3, PAYLOAD = 1000000, SLOW = 2 };
     static char body[PAYLOAD + 200];
     struct client slow[SLOW];
-    const int small = 4096;
+    const int small = 131072;
     (void)state;
+    assert_int_equal(setsockopt(h.node[0].http->listener[0].fd, SOL_SOCKET, SO_SNDBUF, &small, sizeof small),
+                     0);
     reply_expect(http_call(&h, 0, "POST", "/api/v1/transaction/begin", NULL, "{\"xid\":\"large\"}"), 200,
                  NULL);
     for (int i = 0; i < BRANCHES; i++) {
@@ -108,8 +110,7 @@ static void answers_nobody_takes_have_a_total(void **state)
     for (int i = 0; i < SLOW; i++) {
         client_open(&slow[i], &h, 0, false);
         setsockopt(slow[i].fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
-        for (int k = 0; k < 3; k++)
-            client_send(&slow[i], ask, strlen(ask));
+        client_send(&slow[i], ask, strlen(ask));
     }
     harness_until(&h, metrics().bodies_bytes >= SLOW * BRANCHES * PAYLOAD);
     reply_expect(http_call(&h, 0, "GET", "/api/v1/transaction/large", NULL, NULL), 503, "http-body-mb");
