@@ -540,16 +540,21 @@ static void use_namespace(struct sm_harness *h)
         OK(run(h, COMMAND_TICK, "{}"));
 }
 
-/* Imports the page into a new target, after the leader's check has said the same as apply. */
-static bool accepts_page(struct assent_bytes page)
+static void replace_target(void)
 {
-    struct codec_writer command;
-    const char *why;
     sm_harness_close(&b);
     start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0);
     select_namespace("shop");
     OK(take_step(&b, "arrive", ""));
     remove_leftovers(&b);
+}
+
+/* Imports the page into the empty target, after the leader's check has said the same as apply.  A refused
+ * page leaves the target empty. */
+static bool accepts_page(struct assent_bytes page)
+{
+    struct codec_writer command;
+    const char *why;
     codec_writer_init(&command);
     page_encode(page, bytes_of("shop"), id, &command);
     struct codec_arena arena;
@@ -569,6 +574,8 @@ static bool accepts_page(struct assent_bytes page)
     free(args);
     if (code == ASSENT_OK && take_step(&b, "open", "") == ASSENT_OK)
         use_namespace(&b);
+    if (code == ASSENT_OK)
+        replace_target();
     return code == ASSENT_OK;
 }
 
@@ -591,6 +598,7 @@ static void no_page_stops_the_target(void **state)
         codec_as_bytes(codec_at(codec_at(records, codec_size(records) - 1), RECORD_VALUE));
     uint8_t *bytes = memory;
     const struct assent_bytes page = {bytes, (size_t)(last.base + last.size - bytes)};
+    replace_target();
     assert_true(accepts_page(page));
     for (size_t i = 0; i < page.size * sizeof flips; i++) {
         bytes[i / sizeof flips] ^= flips[i % sizeof flips];
