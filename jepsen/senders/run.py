@@ -15,7 +15,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
@@ -235,11 +234,7 @@ def build_commands(options: argparse.Namespace) -> dict[str, list[str]]:
     commands = {}
     if "spring" in options.frameworks:
         import java
-        cache = Path(options.build, "java")
-        cache.mkdir(exist_ok=True)
-        os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} -Dmaven.repo.local={cache}/repository"
-        with tempfile.TemporaryDirectory() as folder:
-            path = options.class_path or java.compile_tests(cache, Path(folder))
+        path = options.class_path or java.compile_for_script(options.build)
         commands["spring"] = ["java", *java.QUICK_START, "-Xmx256m", "-cp", path, "assent.senders.OrderSender"]
     for framework in set(options.frameworks) - {"spring"}:
         subprocess.run([SOURCES / "tests/python/environment.sh", options.build], check=True)

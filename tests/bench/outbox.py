@@ -8,7 +8,6 @@ import re
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -128,8 +127,8 @@ def set_up(database: Postgres, cluster: Cluster) -> None:
         database.execute(SCHEMA, name)
     until(lambda: cluster.call("POST", "/resource/shop/outbox/create", {}), "the table exists", tolerate=AssertionError)
     database.execute("grant insert on assent_outbox to sender", "shop")
-    # With a view in its place, no table can be created there, so the leader does as it did before there were tables.
-    database.execute("create view assent_outboxes as select 1", "before")
+    # With a type of its name, no table can be created there, so the leader does as it did before there were tables.
+    database.execute("create type assent_outboxes as enum ()", "before")
 
 
 def main() -> None:
@@ -138,14 +137,10 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=20, help="of each measurement")
     parser.add_argument("--backlog", type=int, default=1_000_000, help="rows")
     parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--only", choices=["rates", "latency", "outage", "backlog"], help="make one measurement")
+    parser.add_argument("--only", nargs="+", choices=["rates", "latency", "outage", "backlog"], help="make these measurements")
     parser.add_argument("--class-path", help="of the compiled Java tests, in place of Maven's")
     options = parser.parse_args()
-    cache = Path(options.build, "java")
-    cache.mkdir(exist_ok=True)
-    os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} -Dmaven.repo.local={cache}/repository"
-    with tempfile.TemporaryDirectory() as folder:
-        path = options.class_path or java.compile_tests(cache, Path(folder))
+    path = options.class_path or java.compile_for_script(options.build)
     isolate_network()
     with Postgres(["fsync=on", "max_wal_size=4GB"]) as database, Cluster(options.build, options.nodes) as cluster:
         set_up(database, cluster)
@@ -157,7 +152,7 @@ def main() -> None:
             "rates": benchmark.measure_rates, "latency": benchmark.measure_latency, "outage": benchmark.measure_outage,
             "backlog": lambda: benchmark.measure_backlog(options.backlog)}
         for name, measure in measurements.items():
-            if options.only in (None, name):
+            if name in (options.only or measurements):
                 measure()
 
 

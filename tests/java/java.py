@@ -13,6 +13,7 @@
     java.py BUILD CACHE bench [SECONDS [PART]]    the costs and rates of steps, and against 0.3; 20 s a load; see bench/bench.py
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
+import atexit
 import contextlib
 import fcntl
 import hashlib
@@ -78,6 +79,16 @@ def compile_tests(cache, folder, boot=BOOT, project=HERE):
         jars = folder / "repository/assent"
         jars.mkdir(parents=True)
         return ":".join(shutil.copy(entry, jars) if "/repository/assent/" in entry else entry for entry in entries)
+
+
+def compile_for_script(build):
+    """Returns the class path of the tests for another script.  Its copies of our jars last until that script ends."""
+    cache = Path(build, "java")
+    cache.mkdir(exist_ok=True)
+    os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} -Dmaven.repo.local={cache}/repository"
+    folder = tempfile.mkdtemp()
+    atexit.register(shutil.rmtree, folder)
+    return compile_tests(cache, Path(folder))
 
 
 def install_library(cache, folder):
