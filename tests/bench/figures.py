@@ -39,7 +39,7 @@ PARTS = {
     "libraries": ["tests/java/java.py {build} build/java bench 4", "tests/python/environment.sh {build}",
                   "{build}/python/venv/bin/python tests/python/bench.py {build} --seconds 8"],
     "messages": [*(f"tests/bench/outbox.py {{build}} --seconds 10 --only {name}"
-                   for name in ("rates", "latency", "outage --nodes 1", "backlog --nodes 1")),
+                   for name in ("rates latency", "outage --nodes 1", "backlog --nodes 1")),
                  "tests/bench/kafka.py {build} --duration 3 --warmup 14"],
     "security": ["env RUNS=3 SECONDS_EACH=3 tests/bench/closed.sh {build} tls",
                  "env RUNS=3 SECONDS_EACH=3 tests/bench/closed.sh {build} sealing"],

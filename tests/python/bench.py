@@ -269,7 +269,8 @@ def main():
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="assent-bench-")))
         libraries["base"], settings = find_base(arguments.base, folder), start_servers(stack, arguments, folder)
-        groups = [GROUPS[name] for name in arguments.only or GROUPS]
+        # The default base has no steps.
+        groups = [GROUPS[name] for name in arguments.only or [name for name in GROUPS if name != "step"]]
         drivers = {name: start_library(stack, libraries[name], settings) for name in {side[0] for one in groups for side in one}}
         print(f"{'workload':<23}{'library':<9}{'per s':>8}{'CPU ms':>8}{'requests':>10}{'trips':>7}{'rate':>8}{'CPU':>8}")
         for sides in groups:
