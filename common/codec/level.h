@@ -119,8 +119,18 @@ enum {
     LEVEL_DELEGATION = 27,           /* the caller's database may decide a transaction */
     LEVEL_BROKER_STEPS = 28,         /* the steps of a saga may go to brokers */
     LEVEL_RELEASE_0_6 = 29,          /* every change of release 0.6 */
-    LEVEL_PREVIOUS_RELEASE = 28,     /* the newest level of the previous release */
-    LEVEL_NEWEST = 29
+    LEVEL_WAITS_COMPENSATED = 30,    /* an acknowledged success is compensated or flagged in every rollback */
+    LEVEL_PUBLISHED_STATES = 30,     /* a compensation's message stays if a later one of its key has left */
+    LEVEL_ROWS_NAME_SAGAS = 30,      /* a saga records the outbox row that started it */
+    LEVEL_RESTORED_ROWS = 30,        /* a saga that a row starts again after a restore is in doubt */
+    LEVEL_IDENTITY_TAGS = 30,        /* the tag of prepared ids comes from the cluster's identity */
+    LEVEL_RESTORE_CLOCKS = 30,       /* a wrong wall clock during a restore has no lasting effect */
+    LEVEL_ARCHIVED_OUTCOMES = 30,    /* after a restore, all that the archive knows beyond the backup counts */
+    LEVEL_REPEATED_TRIES = 30,       /* a repeated try that may have left a lasting write is flagged */
+    LEVEL_NO_EMPTY_VALUES = 30,      /* an empty filter value or query URL is refused */
+    LEVEL_NAMESPACE_CLOCKS = 30,     /* new sequences, clocks and versions belong to their namespace */
+    LEVEL_PREVIOUS_RELEASE = 29,     /* the newest level of the previous release */
+    LEVEL_NEWEST = 30
 };
 /* clang-format on */
 

@@ -3,7 +3,7 @@ module conformance
 go 1.27
 
 require (
-	assent v0.6.0
+	assent v0.7.0
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 )

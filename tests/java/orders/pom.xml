@@ -19,7 +19,7 @@
     </dependencies>
   </dependencyManagement>
   <dependencies>
-    <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.6.0</version></dependency>
+    <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.7.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>
     <dependency><groupId>io.seata</groupId><artifactId>seata-spring-boot-starter</artifactId><version>2.0.0</version></dependency>
   </dependencies>
