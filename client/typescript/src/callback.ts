@@ -13,12 +13,16 @@ const MAX_SIGNATURE_AGE_MS = 5 * 60_000;
 
 /** Decodes the header of an xid, a branch or a namespace. */
 export function readId(headers: IncomingHttpHeaders, name: string): string {
-  return readHeader(headers, "encoding") === "percent" ? unescape(readHeader(headers, name)) : readHeader(headers, name);
+  return readHeader(headers, "encoding") === "percent"
+    ? unescape(readHeader(headers, name))
+    : readHeader(headers, name);
 }
 
 export function respond(response: ServerResponse, status: number, body: string | object): void {
   const isText = typeof body === "string";
-  response.writeHead(status, { "content-type": isText ? "text/plain" : "application/json" }).end(isText ? body : JSON.stringify(body));
+  response
+    .writeHead(status, { "content-type": isText ? "text/plain" : "application/json" })
+    .end(isText ? body : JSON.stringify(body));
 }
 
 /**
@@ -31,7 +35,9 @@ function isSigned<Tx>(core: Core<Tx>, name: string, headers: IncomingHttpHeaders
   if (!url || !sentMs || !hash || Math.abs(Date.now() - Number(sentMs)) > MAX_SIGNATURE_AGE_MS) return false;
   const path = new URL(url + CALLBACK_PATH + name).pathname;
   const names = core.steps.get(name)?.names ?? [name];
-  const derived = keys.flatMap((key) => names.map((registered) => deriveKey(key, registered, readId(headers, "branch"))));
+  const derived = keys.flatMap((key) =>
+    names.map((registered) => deriveKey(key, registered, readId(headers, "branch"))),
+  );
   return derived.some((key) => isSameHash(signCallback(key, sentMs, path, headers, body), hash));
 }
 
@@ -47,15 +53,28 @@ async function readBody(request: IncomingMessage): Promise<Buffer> {
 }
 
 /** Never rejects. */
-export async function serveCallback<Tx>(core: Core<Tx>, name: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+export async function serveCallback<Tx>(
+  core: Core<Tx>,
+  name: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
   const { headers } = request;
-  const [op, key, step] = [readHeader(headers, "op"), { xid: readId(headers, "xid"), branch: readId(headers, "branch") }, core.steps.get(name)];
+  const [op, key, step] = [
+    readHeader(headers, "op"),
+    { xid: readId(headers, "xid"), branch: readId(headers, "branch") },
+    core.steps.get(name),
+  ];
   try {
     const body = await readBody(request);
     if (name === PROBE_NAME) {
       respond(response, 200, { service: nameService(core) });
     } else if (!isSigned(core, name, headers, body)) {
-      respond(response, 401, "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY");
+      respond(
+        response,
+        401,
+        "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY",
+      );
     } else if (name === CALLER_NAME && op === "query") {
       const hasCommitted = await queryCaller(core, key, JSON.parse(body.toString()) as Location);
       respond(response, hasCommitted ? 200 : 409, { step: hasCommitted ? "done" : "absent" });
@@ -66,7 +85,10 @@ export async function serveCallback<Tx>(core: Core<Tx>, name: string, request: I
       respond(response, 500, `this service has no step ${name}: declare it, or list it in formerNames`);
     }
   } catch (error) {
-    core.client.settings.log(`assent: the ${JSON.stringify(op)} of the step ${name} has failed for ${JSON.stringify(key.xid)}`, error);
+    core.client.settings.log(
+      `assent: the ${JSON.stringify(op)} of the step ${name} has failed for ${JSON.stringify(key.xid)}`,
+      error,
+    );
     respond(response, 500, `a callback of the step ${name} has failed; see the service's log`); // the error may have business data
   }
 }

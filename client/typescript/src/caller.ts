@@ -70,17 +70,28 @@ class Caller<Tx> {
     await transaction.claimRequests();
     if (transaction.mayHaveBegun) {
       const body = { xid, reason: "the caller has failed", outcome: isHeuristic ? "HEURISTIC" : undefined };
-      await transaction.cluster.request("POST", "/transaction/rollback", body, { waitMs: COMPENSATION_WAIT_MS }).catch((error: unknown) => {
-        if (!hasCode(error, "TXN_NOT_FOUND")) this.core.client.settings.log(`assent: the rollback of ${xid} is left to the cluster`, error);
-      });
+      await transaction.cluster
+        .request("POST", "/transaction/rollback", body, { waitMs: COMPENSATION_WAIT_MS })
+        .catch((error: unknown) => {
+          if (!hasCode(error, "TXN_NOT_FOUND"))
+            this.core.client.settings.log(`assent: the rollback of ${xid} is left to the cluster`, error);
+        });
     }
     return isHeuristic ? new OutcomeUnknown(cause, xid) : new RolledBack(cause);
   }
 
   /** Returns the error, which rarely matters, since the cluster then queries the row. */
   #conclude(committed: boolean, waitMs: number): Promise<unknown> {
-    const request = this.transaction.cluster.request("POST", "/transaction/conclude", { ...this.#key, committed }, { waitMs });
-    return request.then(() => undefined, (error: unknown) => error);
+    const request = this.transaction.cluster.request(
+      "POST",
+      "/transaction/conclude",
+      { ...this.#key, committed },
+      { waitMs },
+    );
+    return request.then(
+      () => undefined,
+      (error: unknown) => error,
+    );
   }
 
   async #concludeRollback(cause: unknown): Promise<Error> {
@@ -94,7 +105,13 @@ class Caller<Tx> {
     const { url, signingKey } = this.core.describeCallback(CALLER_NAME, this.#key.branch);
     let delegation: { status: string; hasConfirms?: boolean };
     try {
-      delegation = await cluster.request("POST", "/transaction/delegate", { ...this.#key, incarnation, queryUrl: url, signingKey, payload: here });
+      delegation = await cluster.request("POST", "/transaction/delegate", {
+        ...this.#key,
+        incarnation,
+        queryUrl: url,
+        signingKey,
+        payload: here,
+      });
       if (delegation.status !== "PREPARING") throw new Error("the cluster has rolled the transaction back");
     } catch (error) {
       throw await this.#concludeRollback(error);
@@ -111,7 +128,11 @@ class Caller<Tx> {
   }
 }
 
-export async function runCaller<Tx, T>(core: Core<Tx>, work: (tx: Tx) => Promise<T>, options: TransactionOptions): Promise<T> {
+export async function runCaller<Tx, T>(
+  core: Core<Tx>,
+  work: (tx: Tx) => Promise<T>,
+  options: TransactionOptions,
+): Promise<T> {
   const outer = readContext(); // a timer or a listener keeps the context of a transaction that has ended
   if (outer.transaction?.isEnded === false || outer.local?.isOpen) {
     throw new Error("transaction() cannot run within another transaction, a joined request, a step or a consumer");

@@ -91,14 +91,30 @@ export class Client implements Cluster {
   constructor(config: Config = {}) {
     this.settings = completeConfig(config);
     const options = { keepAlive: true, timeout: 5000 };
-    this.#agents = { "http:": new http.Agent(options), "https:": new https.Agent({ ...options, ...this.settings.tls }) };
+    this.#agents = {
+      "http:": new http.Agent(options),
+      "https:": new https.Agent({ ...options, ...this.settings.tls }),
+    };
   }
 
-  #exchange(url: string, method: string, headers: http.OutgoingHttpHeaders, body: string | undefined, limitMs: number): Promise<Response> {
+  #exchange(
+    url: string,
+    method: string,
+    headers: http.OutgoingHttpHeaders,
+    body: string | undefined,
+    limitMs: number,
+  ): Promise<Response> {
     const protocol = url.startsWith("https:") ? "https:" : "http:";
     return new Promise((resolve, reject) => {
-      const request = (protocol === "https:" ? https : http).request(url, { method, headers, agent: this.#agents[protocol] });
-      const timer = setTimeout(() => request.destroy(new Error(`no response within ${Math.round(limitMs)} ms`)), limitMs);
+      const request = (protocol === "https:" ? https : http).request(url, {
+        method,
+        headers,
+        agent: this.#agents[protocol],
+      });
+      const timer = setTimeout(
+        () => request.destroy(new Error(`no response within ${Math.round(limitMs)} ms`)),
+        limitMs,
+      );
       let isSent = false;
       const fail = (error: Error): void => {
         reject(isSent ? new InDoubt(error.message) : new AssentError("UNREACHABLE", `${url}: ${error.message}`, false));
@@ -110,7 +126,10 @@ export class Client implements Cluster {
       request.on("error", fail).on("close", () => clearTimeout(timer));
       request.on("response", (response) => {
         let text = "";
-        response.setEncoding("utf8").on("data", (chunk: string) => (text += chunk)).on("error", fail);
+        response
+          .setEncoding("utf8")
+          .on("data", (chunk: string) => (text += chunk))
+          .on("error", fail);
         response.on("end", () => resolve({ status: response.statusCode ?? 0, headers: response.headers, text }));
       });
       request.end(body);
@@ -124,7 +143,9 @@ export class Client implements Cluster {
       if (clusterIdentity) return clusterIdentity;
       const found = new Set<string>();
       const questions = endpoints.map(async (endpoint) => {
-        const identity = (await this.#exchange(`${endpoint}/livez`, "GET", {}, undefined, TIMEOUT_MS / 3)).headers["assent-cluster"];
+        const identity = (await this.#exchange(`${endpoint}/livez`, "GET", {}, undefined, TIMEOUT_MS / 3)).headers[
+          "assent-cluster"
+        ];
         if (typeof identity !== "string" || identity === "unknown") throw new Error("the node has no identity yet");
         found.add(identity);
       });
@@ -157,7 +178,11 @@ export class Client implements Cluster {
     if (endpoints.length === 0) throw new TypeError("no node is given: set ASSENT_ENDPOINTS");
     const { waitMs = 0, timeoutMs = TIMEOUT_MS } = options;
     const target = `/api/v1${path}${waitMs ? `?waitMs=${waitMs}` : ""}`;
-    const [headers, encoded, deadline] = [this.#buildHeaders(), JSON.stringify(body), performance.now() + timeoutMs + waitMs];
+    const [headers, encoded, deadline] = [
+      this.#buildHeaders(),
+      JSON.stringify(body),
+      performance.now() + timeoutMs + waitMs,
+    ];
     let isInDoubt = false;
     for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       const [turn, generation] = [this.#turn, this.#generation];

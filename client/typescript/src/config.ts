@@ -38,7 +38,10 @@ function readVariable(name: string): string {
 }
 
 function readList(name: string): string[] {
-  return readVariable(name).split(",").map((item) => item.trim()).filter(Boolean);
+  return readVariable(name)
+    .split(",")
+    .map((item) => item.trim())
+    .filter(Boolean);
 }
 
 /** Returns the URL without a final slash. `setting` names it in the error. */

@@ -22,7 +22,8 @@ export interface Database<Tx> {
 }
 
 export function checkPools(callers: object, steps: object): void {
-  if (callers === steps) throw new TypeError("callers could hold every connection of the pool: open a second one for steps");
+  if (callers === steps)
+    throw new TypeError("callers could hold every connection of the pool: open a second one for steps");
 }
 
 /** Gives the application's functions an ORM in place of the driver's connection: `wrapDatabase(db, drizzle)`. */

@@ -9,9 +9,13 @@ function buildHeaders(transaction: Transaction, id: string, key: string, request
   const parent = encodeURIComponent(transaction.xid).replace(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16)}`);
   const invitation = `xid=${id},parent=${parent},incarnation=${transaction.incarnation},timeoutMs=${transaction.countRemainingMs()}`;
   const headers = new Headers(request.headers);
-  headers.set("assent-transaction", `${invitation},v1=${signRequest(key, invitation, request.method, pathname + search)}`);
+  headers.set(
+    "assent-transaction",
+    `${invitation},v1=${signRequest(key, invitation, request.method, pathname + search)}`,
+  );
   if (transaction.isDecidedByCaller) headers.set("assent-decided-by", "caller");
-  if (!transaction.incarnation && transaction.labels.size > 0) headers.set("assent-begin", transaction.labels.toString());
+  if (!transaction.incarnation && transaction.labels.size > 0)
+    headers.set("assent-begin", transaction.labels.toString());
   return headers;
 }
 
@@ -22,7 +26,11 @@ function readFailure(transaction: Transaction, id: string, { headers, ok, status
   transaction.isHeuristic ||= isHeuristic;
   if (isHeuristic || (begun !== "false" && vote !== `${id}=empty`)) {
     transaction.mayHaveBegun = true;
-    transaction.fail(new Error(`the request ${id} has got the status ${status} without a vote. ${headers.get("assent-refusal") ?? ""}`));
+    transaction.fail(
+      new Error(
+        `the request ${id} has got the status ${status} without a vote. ${headers.get("assent-refusal") ?? ""}`,
+      ),
+    );
   }
 }
 
@@ -53,7 +61,10 @@ export function createFetch(keys: string[], services: string[], send: typeof fet
     return transaction.run(async () => {
       const [id, request] = [transaction.chooseRequestId(), new Request(input, init)];
       // A redirect would take the headers along, to any origin.
-      const response = await send(request, { headers: buildHeaders(transaction, id, key, request), redirect: "manual" }).catch((error: unknown) => {
+      const response = await send(request, {
+        headers: buildHeaders(transaction, id, key, request),
+        redirect: "manual",
+      }).catch((error: unknown) => {
         transaction.unvoted.push(id);
         transaction.mayHaveBegun = true;
         throw error;

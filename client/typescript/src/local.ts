@@ -86,17 +86,26 @@ export class Local<Tx> {
   async put({ xid, branch }: RowKey, state: number, token = 0): Promise<{ state: number; token: number }> {
     const { rows, count } = await this.query(this.isPostgresql ? PUT_POSTGRESQL : PUT_MYSQL, xid, branch, state, token);
     if ((this.isPostgresql ? rows[0]?.calls : count) === 1) return { state: STATE.none, token: 0 };
-    const row = rows[0] ?? (await this.readRow(`select state, token from assent_branch ${WHERE_KEY} for update`, xid, branch));
+    const row =
+      rows[0] ?? (await this.readRow(`select state, token from assent_branch ${WHERE_KEY} for update`, xid, branch));
     if (!row) throw new Error("a trigger or rule diverts the rows of assent_branch");
     if (Number(row.state) < 0) {
-      throw new Error(`the work of ${xid}, branch ${branch}, has committed before its end: ` +
-        "repair the data, and then the negative state in assent_branch");
+      throw new Error(
+        `the work of ${xid}, branch ${branch}, has committed before its end: ` +
+          "repair the data, and then the negative state in assent_branch",
+      );
     }
     return { state: Number(row.state), token: Number(row.token) };
   }
 
   async set({ xid, branch }: RowKey, state: number, token = 0): Promise<void> {
-    await this.query(`update assent_branch set state = ?, token = ?, update_time = now() ${WHERE_KEY}`, state, token, xid, branch);
+    await this.query(
+      `update assent_branch set state = ?, token = ?, update_time = now() ${WHERE_KEY}`,
+      state,
+      token,
+      xid,
+      branch,
+    );
   }
 
   /** Gives the row a state whose negative it has had since before the work. */

@@ -25,7 +25,9 @@ export async function probeUrl<Tx>(core: Core<Tx>, signal: AbortSignal): Promise
   let problem = "";
   for (let attempt = 0; url && attempt < PROBE_ATTEMPTS; attempt++) {
     if (!(await pause(attempt === 0 ? FIRST_DELAY_MS : PROBE_PAUSE_MS, signal))) return;
-    const probe = await core.client.request<{ service: string; error: string }>("POST", "/service/probe", { url }).catch(() => undefined);
+    const probe = await core.client
+      .request<{ service: string; error: string }>("POST", "/service/probe", { url })
+      .catch(() => undefined);
     if (probe?.service === nameService(core)) return;
     if (probe) problem = probe.error || "another service responds there";
   }

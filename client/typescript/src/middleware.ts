@@ -33,7 +33,10 @@ function vote(transaction: Transaction, response: ServerResponse, status: number
     response.setHeader("assent-vote", `${requestId}=empty`);
   }
   if (transaction.isRepeated) {
-    response.setHeader("assent-refusal", "this request has been delivered before: repeat the caller's transaction instead");
+    response.setHeader(
+      "assent-refusal",
+      "this request has been delivered before: repeat the caller's transaction instead",
+    );
     return 409;
   }
   if (!isSuccess || !failure) return status;
@@ -44,20 +47,29 @@ function vote(transaction: Transaction, response: ServerResponse, status: number
 /** Every way to begin a response passes `writeHead()`. */
 function voteWithStatus(transaction: Transaction, response: ServerResponse): void {
   const writeHead = response.writeHead.bind(response) as (status: number, ...rest: unknown[]) => ServerResponse;
-  response.writeHead = (status: number, ...rest: unknown[]): ServerResponse => writeHead(vote(transaction, response, status), ...rest);
+  response.writeHead = (status: number, ...rest: unknown[]): ServerResponse =>
+    writeHead(vote(transaction, response, status), ...rest);
 }
 
-async function joinRequest<Tx>(core: Core<Tx>, request: IncomingMessage, response: ServerResponse): Promise<Transaction | undefined> {
+async function joinRequest<Tx>(
+  core: Core<Tx>,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<Transaction | undefined> {
   const { headers, method = "" } = request;
   const { url, keys } = core.client.settings;
-  const [, invitation, id = "", parent = "", incarnation = "", remainingMs, hash] = INVITATION.exec(readHeader(headers, "transaction")) ?? [];
+  const [, invitation, id = "", parent = "", incarnation = "", remainingMs, hash] =
+    INVITATION.exec(readHeader(headers, "transaction")) ?? [];
   if (!invitation || !hash) return void refuse(response, 400, "the header Assent-Transaction is malformed");
   // Express shortens the URL for a mounted application, and a proxy may have removed the path of the service's URL.
   const target = (request as { originalUrl?: string }).originalUrl ?? request.url ?? "";
   const targets = new Set([target, url.replace(/^\w+:\/\/[^/]*/, "") + target]);
   if (!keys.some((key) => [...targets].some((one) => isSameHash(signRequest(key, invitation, method, one), hash)))) {
-    return void refuse(response, 403,
-      "the signature of Assent-Transaction does not match: check ASSENT_PROPAGATION_KEY, and that no proxy rewrites the path");
+    return void refuse(
+      response,
+      403,
+      "the signature of Assent-Transaction does not match: check ASSENT_PROPAGATION_KEY, and that no proxy rewrites the path",
+    );
   }
   const theirs = readHeader(headers, "cluster");
   if (theirs && theirs !== (await core.client.readIdentity().catch(() => theirs))) {
@@ -73,7 +85,12 @@ async function joinRequest<Tx>(core: Core<Tx>, request: IncomingMessage, respons
 }
 
 /** Serves a callback, or calls `next` in the context of the request. */
-export function serveRequest<Tx>(core: Core<Tx>, request: IncomingMessage, response: ServerResponse, next: () => void): void {
+export function serveRequest<Tx>(
+  core: Core<Tx>,
+  request: IncomingMessage,
+  response: ServerResponse,
+  next: () => void,
+): void {
   const { headers } = request;
   const name = request.method === "POST" && CALLBACK.exec(request.url ?? "")?.[1];
   if (name) {
@@ -83,7 +100,9 @@ export function serveRequest<Tx>(core: Core<Tx>, request: IncomingMessage, respo
       request.emit = AsyncResource.bind(request.emit.bind(request)); // a listener for the body would lose the context
       next();
     };
-    void joinRequest(core, request, response).then((transaction) => transaction && runInContext({ received: headers, transaction }, proceed));
+    void joinRequest(core, request, response).then(
+      (transaction) => transaction && runInContext({ received: headers, transaction }, proceed),
+    );
   } else {
     runInContext({ received: headers, transaction: undefined }, next);
   }

@@ -63,17 +63,23 @@ export class Outbox<Tx> {
     this.#isNotifying = true;
     const notification = this.#post("notify")
       .catch((error: unknown) => (hasCode(error, "NOT_FOUND") ? this.#post("create") : undefined)) // lost in a restore
-      .catch((error: unknown) => this.core.client.settings.log("assent: the messages of the outbox may not be delivered", error));
+      .catch((error: unknown) =>
+        this.core.client.settings.log("assent: the messages of the outbox may not be delivered", error),
+      );
     this.core.runInBackground(notification);
-    void notification.then(() => sleep(NOTIFY_PAUSE_MS, undefined, { ref: false })).then(() => (this.#isNotifying = false));
+    void notification
+      .then(() => sleep(NOTIFY_PAUSE_MS, undefined, { ref: false }))
+      .then(() => (this.#isNotifying = false));
   }
 
   /** Returns the row's xid, or undefined if a compensation's message is discarded. */
   async send(tx: Tx, url: string, payload: unknown, options: SendOptions): Promise<string | undefined> {
     const { local } = readContext();
     const { key, delayMs } = options;
-    if (!local || local.tx !== tx) throw new TypeError("send() needs the transaction of transaction(), a step, a callback or a consumer");
-    if (key !== undefined && !isName(key)) throw new RangeError("the key of a message needs 1 to 128 bytes without control characters");
+    if (!local || local.tx !== tx)
+      throw new TypeError("send() needs the transaction of transaction(), a step, a callback or a consumer");
+    if (key !== undefined && !isName(key))
+      throw new RangeError("the key of a message needs 1 to 128 bytes without control characters");
     const bytes = payload instanceof Uint8Array ? Buffer.from(payload) : null;
     const text = bytes || (payload === null && key !== undefined) ? null : JSON.stringify(payload ?? null);
     const headers: Record<string, string> = {};
@@ -82,7 +88,11 @@ export class Outbox<Tx> {
     const step = options.independent ? undefined : local.step;
     const marker = step && { xid: step.key.xid, branch: `${step.key.branch}!sent` };
     if (marker && step.role === "step") await local.put(marker, STATE.confirmed);
-    if (marker && step.role === "cancel" && (await local.readRow(`select 1 from assent_branch ${WHERE_KEY}`, marker.xid, marker.branch))) {
+    if (
+      marker &&
+      step.role === "cancel" &&
+      (await local.readRow(`select 1 from assent_branch ${WHERE_KEY}`, marker.xid, marker.branch))
+    ) {
       return undefined;
     }
     const parent = step?.role === "step" ? [step.key.xid, step.key.branch] : [null, null];
@@ -94,7 +104,8 @@ export class Outbox<Tx> {
       this.#table = undefined; // it may have been dropped
       throw error;
     });
-    if (key !== undefined && !local.isPostgresql) { // PostgreSQL has a deferred trigger for the position
+    if (key !== undefined && !local.isPostgresql) {
+      // PostgreSQL has a deferred trigger for the position
       const position = `insert into ${table} (xid, url) values (?, 'void:') on duplicate key update position = values(position)`;
       local.beforeCommit.push(() => local.query(position, xid));
     }

@@ -21,9 +21,13 @@ async function beginTransaction(pool: Pool, isCaller: boolean): Promise<Connecti
   return {
     tx: client,
     async query(statement, values = []): Promise<Rows> {
-      if (hasEnded) throw new Error("the work has committed or rolled back its own transaction: use savepoints instead");
+      if (hasEnded)
+        throw new Error("the work has committed or rolled back its own transaction: use savepoints instead");
       let position = 0;
-      const result = await client.query<Record<string, unknown>>(statement.replaceAll("?", () => `$${++position}`), values);
+      const result = await client.query<Record<string, unknown>>(
+        statement.replaceAll("?", () => `$${++position}`),
+        values,
+      );
       return { rows: result.rows, count: result.rowCount ?? 0 };
     },
     async end(how): Promise<void> {
@@ -38,5 +42,8 @@ async function beginTransaction(pool: Pool, isCaller: boolean): Promise<Connecti
 /** Adapts node-postgres. Steps, callbacks and consumers run in the second pool. */
 export function adaptPg(callers: Pool, steps: Pool): Database<PoolClient> {
   checkPools(callers, steps);
-  return { dialect: "postgresql", begin: (pool) => beginTransaction(pool === "steps" ? steps : callers, pool === "callers") };
+  return {
+    dialect: "postgresql",
+    begin: (pool) => beginTransaction(pool === "steps" ? steps : callers, pool === "callers"),
+  };
 }

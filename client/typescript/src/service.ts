@@ -39,7 +39,10 @@ export class Service<Tx> {
   }
 
   /** Declares a saga or TCC step, and returns the function that calls it. Declare all before the service listens. */
-  declareStep<A, R, KeepsResult extends boolean = false>(name: string, options: StepOptions<Tx, A, R, KeepsResult>): (argument: A) => Promise<R> {
+  declareStep<A, R, KeepsResult extends boolean = false>(
+    name: string,
+    options: StepOptions<Tx, A, R, KeepsResult>,
+  ): (argument: A) => Promise<R> {
     return declareStep(this.#core, name, options);
   }
 
@@ -63,7 +66,11 @@ export class Service<Tx> {
   };
 
   /** The same for Fastify, as the first `onRequest` hook. */
-  readonly fastifyHook = (request: { raw: IncomingMessage }, reply: { raw: ServerResponse }, done: () => void): void => {
+  readonly fastifyHook = (
+    request: { raw: IncomingMessage },
+    reply: { raw: ServerResponse },
+    done: () => void,
+  ): void => {
     serveRequest(this.#core, request.raw, reply.raw, done);
   };
 
@@ -100,7 +107,11 @@ export class Service<Tx> {
    * Runs the action or the compensation of a saga's step that a broker has delivered, at most once, and acknowledges
    * it to the cluster. Acknowledge the message to the broker afterwards, or have it delivered again if this throws.
    */
-  handleStep<A, R>(headers: MessageHeaders, body: string | Uint8Array, handlers: StepHandlers<Tx, A, R>): Promise<void> {
+  handleStep<A, R>(
+    headers: MessageHeaders,
+    body: string | Uint8Array,
+    handlers: StepHandlers<Tx, A, R>,
+  ): Promise<void> {
     return handleStep(this.#core, headers, body, handlers);
   }
 

@@ -12,8 +12,10 @@ export interface Call<A, R> {
   hasCommitted: boolean;
 }
 
-export type Callback<Tx, A, R, HasResult extends boolean = true> =
-  (tx: Tx, call: HasResult extends true ? Call<A, R> : Omit<Call<A, R>, "result">) => Promise<unknown>;
+export type Callback<Tx, A, R, HasResult extends boolean = true> = (
+  tx: Tx,
+  call: HasResult extends true ? Call<A, R> : Omit<Call<A, R>, "result">,
+) => Promise<unknown>;
 
 export interface StepOptions<Tx, A, R, KeepsResult extends boolean = false> {
   /** The work. It may use only its transaction, which the library commits. Its argument and result must be JSON. */
@@ -40,7 +42,8 @@ export interface Declaration<Tx> extends StepOptions<Tx, unknown, unknown, true>
 export function copyJson<T>(value: T, what: string, maxBytes = Infinity): T {
   const text = JSON.stringify({ value }, function (this: Record<string, unknown>, name, encoded: unknown) {
     const given = this[name];
-    const isPlain = given instanceof Object && [Object.prototype, Array.prototype].includes(Object.getPrototypeOf(given) as object);
+    const isPlain =
+      given instanceof Object && [Object.prototype, Array.prototype].includes(Object.getPrototypeOf(given) as object);
     if ((given instanceof Object && !isPlain) || (typeof given === "number" && !Number.isFinite(given))) {
       throw new TypeError(`${what} must be plain JSON, but its member ${name} is not`);
     }
@@ -54,8 +57,11 @@ export function copyResult<T>(result: T): T {
   return copyJson(result, "the result of a step", MAX_RESULT_BYTES);
 }
 
-export function declareStep<Tx, A, R, KeepsResult extends boolean>(core: Core<Tx>, name: string,
-  options: StepOptions<Tx, A, R, KeepsResult>): (argument: A) => Promise<R> {
+export function declareStep<Tx, A, R, KeepsResult extends boolean>(
+  core: Core<Tx>,
+  name: string,
+  options: StepOptions<Tx, A, R, KeepsResult>,
+): (argument: A) => Promise<R> {
   const names = [name, ...(options.formerNames ?? [])];
   for (const one of names) {
     if (!/^[A-Za-z0-9][\w.-]{0,127}$/.test(one) || [CALLER_NAME, PROBE_NAME].includes(one) || core.steps.has(one)) {
@@ -65,21 +71,35 @@ export function declareStep<Tx, A, R, KeepsResult extends boolean>(core: Core<Tx
   }
   return async (argument) => {
     const { transaction } = readContext();
-    if (!transaction) throw new Error(`the step ${name} needs transaction() or a joined request, and cannot run within a step`);
+    if (!transaction)
+      throw new Error(`the step ${name} needs transaction() or a joined request, and cannot run within a step`);
     return transaction.run(async () => {
       const stored = copyJson(argument, `the argument of the step ${name}`);
       const payload = { ...(await core.prepareCallbacks()), argument: stored };
       const { keepResult, timeoutMs } = options;
       const key = await transaction.registerStep((branch) => {
         const { url, signingKey } = core.describeCallback(name, branch);
-        return { step: name, cancelUrl: url, confirmUrl: options.confirm && url, signingKey, payload, keepResult, timeoutMs };
+        return {
+          step: name,
+          cancelUrl: url,
+          confirmUrl: options.confirm && url,
+          signingKey,
+          payload,
+          keepResult,
+          timeoutMs,
+        };
       });
       const step = Local.run(core.database, async (local) => {
         local.step = { key, role: "step" };
-        if ((await local.put(key, -STATE.done)).state !== STATE.none) throw new Error(`the step ${name} was cancelled before it could run`);
+        if ((await local.put(key, -STATE.done)).state !== STATE.none)
+          throw new Error(`the step ${name} was cancelled before it could run`);
         const result = await options.action(local.tx, structuredClone(stored));
         await local.finish(key, STATE.done);
-        if (keepResult) await transaction.cluster.request("POST", "/transaction/branch/change", { ...key, result: { value: copyResult(result) } });
+        if (keepResult)
+          await transaction.cluster.request("POST", "/transaction/branch/change", {
+            ...key,
+            result: { value: copyResult(result) },
+          });
         return result;
       });
       return transaction.awaitStep(name, step);
@@ -90,10 +110,17 @@ export function declareStep<Tx, A, R, KeepsResult extends boolean>(core: Core<Tx
 export type Payload = Location & { argument: unknown };
 export type CallbackBody = Payload | { payload: Payload; resultKind: string; result?: { value?: unknown } | null };
 
-export async function runCallback<Tx>(core: Core<Tx>, step: Declaration<Tx>, op: string, key: RowKey, body: CallbackBody): Promise<void> {
+export async function runCallback<Tx>(
+  core: Core<Tx>,
+  step: Declaration<Tx>,
+  op: string,
+  key: RowKey,
+  body: CallbackBody,
+): Promise<void> {
   const callback = op === "cancel" ? step.compensate : op === "confirm" && step.confirm;
   if (!callback) throw new Error("the step has no such callback");
-  const [role, state] = op === "cancel" ? (["cancel", STATE.compensated] as const) : (["confirm", STATE.confirmed] as const);
+  const [role, state] =
+    op === "cancel" ? (["cancel", STATE.compensated] as const) : (["confirm", STATE.confirmed] as const);
   const [payload, kept] = "resultKind" in body ? [body.payload, body.result] : [body, {}];
   await Local.run(core.database, async (local) => {
     local.step = { key, role };
@@ -114,7 +141,8 @@ export async function runCallback<Tx>(core: Core<Tx>, step: Declaration<Tx>, op:
       argument: payload.argument,
       hasCommitted,
       get result(): unknown {
-        if (!("resultKind" in body)) throw new TypeError("the step has not kept its result: declare it with keepResult");
+        if (!("resultKind" in body))
+          throw new TypeError("the step has not kept its result: declare it with keepResult");
         return hasCommitted ? kept?.value : undefined;
       },
     });

@@ -36,7 +36,9 @@ async function readLocation(local: Local<unknown>): Promise<Location | undefined
 export async function checkLocation(local: Local<unknown>, theirs: Location): Promise<void> {
   const here = await readLocation(local);
   if (here?.database !== theirs.database || here.identity !== theirs.identity) {
-    throw new Error(`the work ran in the database ${theirs.database}, ${theirs.identity}, but this service uses another: check its URL`);
+    throw new Error(
+      `the work ran in the database ${theirs.database}, ${theirs.identity}, but this service uses another: check its URL`,
+    );
   }
 }
 
@@ -68,8 +70,11 @@ export class GuardTable {
         await local.put({ xid: OWN_XID, branch: "database" }, STATE.none, parseInt(drawHex(12), 16) + 1);
         return (await readLocation(local)) as Location;
       }).catch((cause: unknown) => {
-        throw new Error(`the table of guard rows cannot be used: ${describe(cause)}${creation}; if it has another owner, ` +
-          "run: grant select, insert, update, delete on assent_branch to ACCOUNT", { cause });
+        throw new Error(
+          `the table of guard rows cannot be used: ${describe(cause)}${creation}; if it has another owner, ` +
+            "run: grant select, insert, update, delete on assent_branch to ACCOUNT",
+          { cause },
+        );
       });
     });
   }
@@ -93,7 +98,10 @@ export class GuardTable {
       const take = `update assent_branch set token = ?, update_time = now() ${WHERE_KEY}
         and (token = 0 or update_time < now() - interval '1' day)`;
       if ((await local.query(take, now - Math.ceil(olderThanMs / 1000), xid, branch)).count === 0) return 0;
-      const row = await local.readRow("select min(token) as oldest from assent_branch where xid = ? and branch like 'cluster %'", xid);
+      const row = await local.readRow(
+        "select min(token) as oldest from assent_branch where xid = ? and branch like 'cluster %'",
+        xid,
+      );
       return now - Number(row?.oldest ?? 0);
     });
   }
@@ -103,10 +111,11 @@ export class GuardTable {
     const age = await this.#planPruning();
     const isExpired = `state > 0 and branch not like 'consumer:%' and update_time < now() - interval '${age}' second`;
     const page = `select xid, branch from assent_branch where xid >= ? and ${isExpired} order by xid, branch limit ${PAGE_ROWS}`;
-    for (let after: unknown = ""; age > 0 && after !== undefined && !signal.aborted; ) {
+    for (let after: unknown = ""; age > 0 && after !== undefined && !signal.aborted;) {
       after = await Local.run(this.database, async (local) => {
         const { rows } = await local.query(page, after);
-        for (const { xid, branch } of rows) await local.query(`delete from assent_branch ${WHERE_KEY} and ${isExpired}`, xid, branch);
+        for (const { xid, branch } of rows)
+          await local.query(`delete from assent_branch ${WHERE_KEY} and ${isExpired}`, xid, branch);
         return rows[PAGE_ROWS - 1]?.xid;
       });
     }

@@ -45,7 +45,11 @@ class Simulation<Tx> implements Cluster {
   }
 }
 
-export async function checkSteps<Tx, State>(core: Core<Tx>, work: (tx: Tx) => Promise<unknown>, observe: () => Promise<State>): Promise<State> {
+export async function checkSteps<Tx, State>(
+  core: Core<Tx>,
+  work: (tx: Tx) => Promise<unknown>,
+  observe: () => Promise<State>,
+): Promise<State> {
   const run = async (mayCommit: boolean): Promise<State> => {
     const simulation = new Simulation(core, mayCommit);
     await runInContext({ simulation }, () => runCaller(core, work, {})).catch((error: unknown) => {
@@ -57,6 +61,7 @@ export async function checkSteps<Tx, State>(core: Core<Tx>, work: (tx: Tx) => Pr
   };
   const before = await observe();
   const after = await run(false);
-  if (!isDeepStrictEqual(after, before)) throw new Error(`the compensations have left ${inspect(after)} instead of ${inspect(before)}`);
+  if (!isDeepStrictEqual(after, before))
+    throw new Error(`the compensations have left ${inspect(after)} instead of ${inspect(before)}`);
   return run(true);
 }

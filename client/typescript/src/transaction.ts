@@ -66,7 +66,8 @@ export class Transaction {
   /** Runs a step or a request, whose failure prevents the commit. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.isEnded) throw new Error("the transaction has ended");
-    if (this.failure) throw new Error(`the transaction can only roll back: ${describe(this.failure.cause)}`, this.failure);
+    if (this.failure)
+      throw new Error(`the transaction can only roll back: ${describe(this.failure.cause)}`, this.failure);
     this.#running++;
     try {
       const result = await work();
@@ -86,7 +87,8 @@ export class Transaction {
    */
   awaitStep<T>(name: string, step: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const expire = (): void => reject(new Error(`the step ${name} has not ended in time: does it wait for a lock of its caller?`));
+      const expire = (): void =>
+        reject(new Error(`the step ${name} has not ended in time: does it wait for a lock of its caller?`));
       const timer = setTimeout(expire, this.countRemainingMs());
       void step.then(resolve, reject).then(() => clearTimeout(timer));
     });
@@ -94,7 +96,9 @@ export class Transaction {
 
   /** Adds a branch, which begins the transaction if need be. */
   async #register(branch: string, fields: Fields = {}): Promise<RowKey> {
-    const labels = ["owner", "businessType", "businessKey"].map((name) => [name, this.labels.get(name) || undefined] as const);
+    const labels = ["owner", "businessType", "businessKey"].map(
+      (name) => [name, this.labels.get(name) || undefined] as const,
+    );
     const begin = this.incarnation
       ? { incarnation: this.incarnation }
       : { transactionTimeoutMs: this.countRemainingMs(), ...Object.fromEntries(labels) };
@@ -129,7 +133,9 @@ export class Transaction {
   async claimRequests(): Promise<void> {
     if (this.incarnation ? this.failure : !this.mayHaveBegun) return;
     for (const id of this.unvoted.splice(0)) {
-      await this.#register(id).catch((cause: unknown) => this.fail(new Error("a failed request may have run a step", { cause })));
+      await this.#register(id).catch((cause: unknown) =>
+        this.fail(new Error("a failed request may have run a step", { cause })),
+      );
       if (this.failure) return;
     }
   }
