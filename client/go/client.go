@@ -210,9 +210,7 @@ func (c *Client) send(ctx context.Context, method, path string, wait time.Durati
 		if known != rejected {
 			c.current.CompareAndSwap(turn, turn+1)
 		}
-		if pause > maxPause {
-			pause = maxPause
-		}
+		pause = min(pause, maxPause)
 		if known != rejected && sleep(ctx, pause) {
 			continue
 		}

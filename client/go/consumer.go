@@ -109,8 +109,8 @@ func (s *Service[Tx]) acknowledgeDelivery(ctx context.Context, report Acknowledg
 		return nil
 	}
 	err := s.Acknowledge(ctx, report)
-	var refusal *Error
-	if errors.As(err, &refusal) && refusal.isFinal && refusal.Code != "UNAUTHENTICATED" && refusal.Code != "FORBIDDEN" {
+	refusal, ok := errors.AsType[*Error](err)
+	if ok && refusal.isFinal && refusal.Code != "UNAUTHENTICATED" && refusal.Code != "FORBIDDEN" {
 		s.config.Log.Printf("assent: the %s of branch %q of %q is not acknowledged: %v", report.Op, report.Branch, report.XID, err)
 		return nil
 	}
@@ -157,9 +157,7 @@ func (s *Service[Tx]) runAction(ctx context.Context, d *delivery, action func(co
 	return s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
 		running := row{-stateDone, d.report.Token}
 		found, err := l.put(ctx, d.key, running)
-		if found.token > d.report.Token {
-			d.report.Token = found.token
-		}
+		d.report.Token = max(d.report.Token, found.token)
 		switch {
 		case err != nil:
 			return err

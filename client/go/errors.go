@@ -26,8 +26,8 @@ type Error struct {
 func (e *Error) Error() string { return fmt.Sprintf("assent: %s: %s", e.Code, e.Message) }
 
 func hasCode(err error, code string) bool {
-	var refusal *Error
-	return errors.As(err, &refusal) && refusal.Code == code
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && refusal.Code == code
 }
 
 // outcomeError matches its outcome and its cause. The outcome of the cause, such as that of a single request,

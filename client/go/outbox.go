@@ -86,10 +86,9 @@ func (s *Service[Tx]) findTable(ctx context.Context, l *local[Tx]) (outboxTable,
 			return table, errors.New("assent: the outbox needs Config.Resource, the registered name of the database")
 		}
 		err = s.postToOutbox(ctx, "create", &table)
-		var refusal *Error
 		if err == nil {
 			return table, s.checkTable(ctx, l, table)
-		} else if errors.As(err, &refusal) && refusal.isFinal {
+		} else if refusal, ok := errors.AsType[*Error](err); ok && refusal.isFinal {
 			return table, err
 		}
 		const statement = "select table_name, xid_prefix from assent_outboxes where namespace = ?"

@@ -89,12 +89,7 @@ func (p *progress) countRemainingMs() int64 {
 		return defaultTimeout.Milliseconds()
 	}
 	const most = 999999999
-	if remaining := time.Until(p.deadline).Milliseconds(); remaining > most {
-		return most
-	} else if remaining > 0 {
-		return remaining
-	}
-	return 1
+	return min(max(time.Until(p.deadline).Milliseconds(), 1), most)
 }
 
 // run runs a step or a request. Its failure, or a panic, prevents the commit.
