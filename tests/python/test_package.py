@@ -113,7 +113,7 @@ print(debit(3))
 def test_every_signature_of_the_library_can_be_read():
     """As help() and mock.create_autospec() do, which evaluate deferred annotations."""
     names = [".".join(path.relative_to(LIBRARY).with_suffix("").parts).removesuffix(".__init__")
-             for path in LIBRARY.glob("assent/**/*.py") if "TYPE_CHECKING" in path.read_text()]
+             for path in LIBRARY.glob("assent/**/*.py") if "\nlazy " in path.read_text()]
     members = [member for name in names for member in vars(importlib.import_module(name)).values()
                if getattr(member, "__module__", None) == name]
     members += [member for kind in members if inspect.isclass(kind) for member in vars(kind).values()]

@@ -97,13 +97,14 @@ def find_layer(parts):
     return LAYERS.index(parts[0] if parts and parts[0] in LAYERS else "")
 
 
-def list_imports(node):
-    """Except those for the type checker."""
-    if isinstance(node, ast.ImportFrom) and node.level:
-        yield node
-    elif not (isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"):
-        for child in ast.iter_child_nodes(node):
-            yield from list_imports(child)
+def list_imports(module):
+    """Except the lazy imports whose names occur only in annotations."""
+    nodes = list(ast.walk(module))
+    annotations = {part for node in nodes for field in ("annotation", "returns") if getattr(node, field, None)
+                   for part in ast.walk(getattr(node, field))}
+    used = {node.id for node in nodes if isinstance(node, ast.Name) and node not in annotations}
+    return [node for node in nodes if isinstance(node, ast.ImportFrom) and node.level
+            if not node.is_lazy or any((alias.asname or alias.name) in used for alias in node.names)]
 
 
 def test_imports_point_one_way():
@@ -115,6 +116,12 @@ def test_imports_point_one_way():
             imports += [(parts, [*package, alias.name]) for alias in node.names]
     assert len(imports) > 300
     assert [(source, target) for source, target in imports if find_layer(source) < find_layer(target)] == []
+
+
+def test_importing_the_library_imports_no_optional_package():
+    """A lazy import is resolved by the first use of its name, even in an annotation of a dataclass."""
+    loaded = run_program("import json, sys, assent; print(json.dumps([*sys.modules]))")
+    assert {"alembic", "django", "fastapi", "flask", "greenlet", "psycopg", "psycopg2", "sqlalchemy"} & set(loaded) == set()
 
 
 def test_the_patches_are_those_of_the_list():

@@ -5,6 +5,9 @@ import types
 from collections.abc import Iterator
 from typing import Any
 
+lazy from alembic.operations import ops
+lazy from alembic.util import DispatchPriority
+
 OWN_TABLE = re.compile(r"assent_(?:branch|database|outboxes|(?:stamps_assent_)?outbox(?:_\w+)?|at_\w+)")
 OWN_SCHEMA = "assent_at"
 GUARD_COLUMNS = {"xid", "branch", "state", "token", "calls"}  # the application may choose the name of that table
@@ -12,8 +15,6 @@ GUARD_COLUMNS = {"xid", "branch", "state", "token", "calls"}  # the application 
 
 def keep_own_tables(context: object, upgrade: Any, schemas: object) -> None:
     """The indexes of a table are dropped by an operation of their own."""
-    from alembic.operations import ops
-
     kept = {
         (op.schema, op.table_name)
         for op in upgrade.ops
@@ -34,8 +35,6 @@ class PluginModule(types.ModuleType):
         yield self
 
     def setup(self, plugin: Any) -> None:
-        from alembic.util import DispatchPriority
-
         # `autogenerate_plugins` selects by name, and this one must run whenever the one that drops tables does.
         plugin.name = "alembic.autogenerate.tables"
         plugin.add_autogenerate_comparator(keep_own_tables, "schema", priority=DispatchPriority.LAST)

@@ -1,14 +1,13 @@
 """An ORM session whose work in several databases is one XA or AT transaction."""
 
-from __future__ import annotations
-
 import contextlib
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from sqlalchemy import Engine, event, exc
 from sqlalchemy.orm import Session, SessionTransaction, make_transient
+lazy from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession  # the import needs greenlet
 
 from . import AsyncTransaction, Transaction
 from ._base.blocking import BlockingContext, call_application, enter_context, resolve
@@ -23,9 +22,6 @@ from ._integrations.sqlalchemy.internals import (
     intercept_connect,
     unwrap_handle,
 )
-
-if TYPE_CHECKING:  # the import needs greenlet
-    from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
 
 __all__ = ["begin", "begin_async"]
 
@@ -165,7 +161,5 @@ async def begin_async(
     **options: Any,
 ) -> AsyncIterator[AsyncSession]:
     """`begin()` for asyncio."""
-    from sqlalchemy.ext.asyncio import AsyncSession
-
     async with _begin(True, transaction, binds, factory or AsyncSession, options) as session:
         yield session

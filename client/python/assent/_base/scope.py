@@ -9,8 +9,6 @@ Tasks inherit the scope, and so do threads that get its context.  They stay watc
 may yet be undone.
 """
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import functools
@@ -18,18 +16,14 @@ import sys
 import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from .._errors import Error, log
 from .integrations import list_integrations
-
-if TYPE_CHECKING:
-    from .._databases.database import Database
-    from .._databases.overwrites import EarlyLoads
-    from .._databases.savepoints import Effect, Markers, Span
-    from .._transactions.transaction import BaseTransaction
-    from .call import Call
-
+lazy from .._databases.database import Database
+lazy from .._databases.overwrites import EarlyLoads
+lazy from .._databases.savepoints import Effect, Markers, Span
+lazy from .._transactions.transaction import BaseTransaction
+lazy from .call import Call
 
 REMEDY = "or declare a deliberate write with assent.outside()"
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.

@@ -4,22 +4,18 @@ Before an ORM updates a row that it has loaded without a lock, the row is locked
 call is repeated with that row locked from the start.
 """
 
-from __future__ import annotations
-
 import datetime
 import decimal
 import enum
 import functools
 import uuid
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._errors import Error
 from .database import read_error_code
 from .sql_text import LOCKING_READ, WORD
-
-if TYPE_CHECKING:
-    from .local import Local
+lazy from .local import Local
 
 RowKey = tuple[str, str]  # a table, and the repr() of a primary key
 EarlyLoads = dict[tuple[object, RowKey], dict[str, object]]  # by alias too

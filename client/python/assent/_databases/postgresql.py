@@ -6,6 +6,9 @@ import functools
 from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
+lazy import psycopg
+lazy import psycopg2.extensions
+
 from .._base.blocking import resolve, sleep
 from .._base.scope import warn_once
 from .._errors import Error
@@ -39,7 +42,7 @@ class PostgreSql(Database):
         "update_time timestamp with time zone not null default now(), result text, primary key (xid, branch))"
     )
     # With an asynchronous commit, a crash of the server would lose work that has been reported as done.
-    DURABLE = (
+    DURABLE: ClassVar[str] = (
         ", case pg_catalog.current_setting('synchronous_commit') when 'off' "
         "then pg_catalog.set_config('synchronous_commit', 'on', true) end"
     )
@@ -98,8 +101,6 @@ class Psycopg(PostgreSql):
     COUNTS_ROWS = True
 
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
-        import psycopg
-
         # Independent of the connection's cursor and row factories.
         factory: Any = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
         cursor = factory(self.connection, row_factory=psycopg.rows.tuple_row)
@@ -164,8 +165,6 @@ class Psycopg(PostgreSql):
 
     def _has_plain_commit(self) -> bool:
         """Whether `commit()` would only send that statement.  In an open `transaction()` it fails."""
-        import psycopg
-
         is_own = self.connection.__class__.commit is psycopg.AsyncConnection.commit
         return is_own and not getattr(self.connection, "_num_transactions", 0)
 
@@ -203,8 +202,6 @@ class Psycopg2(Psycopg):
     _cursor_factories: tuple[Any, ...] = ()  # the same
 
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
-        import psycopg2.extensions
-
         with self.connection.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
             cursor.execute(sql.replace("?", "%s"), values or None)
             self.row_count = cursor.rowcount
@@ -227,8 +224,6 @@ class Psycopg2(Psycopg):
 
     def find_cursor_class(self) -> type | None:
         """A subclass such as `RealDictConnection` has a default of its own, which a `cursor_factory` replaces."""
-        import psycopg2.extensions
-
         if (factory := self.connection.cursor_factory) is not None:
             return factory if isinstance(factory, type) else None
         with contextlib.suppress(Exception):  # it may need arguments

@@ -7,6 +7,9 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, NamedTuple
 
+lazy import psycopg
+lazy import psycopg2.extensions
+
 from .._base.blocking import run
 from .._base.methods import replace_method
 
@@ -82,8 +85,6 @@ async def copy_async(copy: Callable[..., Any], cursor: Any, /, *args: Any, **opt
 
 @functools.cache
 def install_psycopg_hooks() -> None:
-    import psycopg
-
     methods: list[tuple[type, str, Callable[..., str]]] = [
         *((psycopg.Cursor, name, describe_query) for name in ("execute", "executemany", "copy")),
         *((psycopg.AsyncCursor, name, describe_query) for name in ("execute", "executemany")),
@@ -99,8 +100,6 @@ def install_psycopg_hooks() -> None:
 
 def install_psycopg2_hooks() -> None:
     """For every class of cursors that has been defined in Python so far."""
-    import psycopg2.extensions
-
     for kind in psycopg2.extensions.cursor.__subclasses__():
         if kind not in observed_cursors and not kind.__flags__ & IMMUTABLE_TYPE:
             observed_cursors.add(kind)
@@ -111,7 +110,6 @@ def install_psycopg2_hooks() -> None:
 @functools.lru_cache(maxsize=100)
 def derive_cursor(factory: Any) -> type:
     """The classes of psycopg2 itself take no attributes, so only new cursors can notice a statement."""
-    import psycopg2.extensions
 
     def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(original)

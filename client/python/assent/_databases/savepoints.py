@@ -32,7 +32,7 @@ SAVEPOINT = re.compile(
 SQLALCHEMY_SAVEPOINT = "sa_savepoint_"  # its hooks know whether a rollback only ends a session that has read
 GENERATED_NAME = re.compile(rf"{SQLALCHEMY_SAVEPOINT}\d+|s\d+_x\d+|assent_\w+")  # which no procedure knows
 SETTING = "assent.marker"
-UNUSABLE_TABLE = (1142, 1146)  # of MySQL
+UNUSABLE_TABLE: tuple[int, ...] = (1142, 1146)  # of MySQL
 CALL_REMEDY = "only a rollback of the entire transaction undoes that: call it after the inner block has succeeded"
 WRITE_REMEDY = "a savepoint covers one database: set one in each, or declare the write with assent.outside()"
 

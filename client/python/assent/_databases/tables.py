@@ -4,20 +4,15 @@ Each request or step is a separate transaction in the database, and does not see
 A header names their tables by checksums.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import re
 import zlib
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from .commit_order import Locks
 from .sql_text import WRITE
-
-if TYPE_CHECKING:
-    from .local import Local
+lazy from .local import Local
 
 TABLES_HEADER = "Assent-Written-Tables"
 TABLES_MAX = 200

@@ -1,7 +1,5 @@
 """The participant's side: signature verification and the guard, around one local transaction."""
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import dataclasses
@@ -9,7 +7,6 @@ import functools
 import re
 from collections.abc import AsyncIterator, Sequence
 from http import HTTPStatus
-from typing import TYPE_CHECKING
 
 from .._base.blocking import bind_context, make_blocking, make_blocking_context
 from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_signature
@@ -24,9 +21,7 @@ from .._databases.rows import FIRST_STATES, is_missing_table
 from .._errors import Error, Refused
 from .guarded_block import REFUSALS, GuardedBlock, record_contradiction, run_alone, run_transaction
 from .step_messages import NO_ACTION, Effect, Headers, deliver_step, parse_step
-
-if TYPE_CHECKING:
-    from .._transactions.client import BaseClient
+lazy from .._transactions.client import BaseClient
 
 KEY_BYTES_MIN = 16
 UTF16_ASCII = rb"\xff\xfe([ -~\t\r\n]\0)*|\xfe\xff(\0[ -~\t\r\n])*"

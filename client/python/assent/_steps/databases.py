@@ -6,6 +6,9 @@ import os
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
+lazy from sqlalchemy.ext.asyncio import AsyncSession
+lazy from sqlalchemy.orm import Session
+
 from .._base.blocking import is_blocking, resolve, shield
 from .._base.integrations import list_classes
 from .._base.scope import current
@@ -28,12 +31,8 @@ def open_session(database: Any) -> Any:
     """The application may read the objects that a step has returned, although their session is closed."""
     names = list_class_names(database)
     if "AsyncEngine" in names:
-        from sqlalchemy.ext.asyncio import AsyncSession
-
         return AsyncSession(database, expire_on_commit=False)
     if "Engine" in names:
-        from sqlalchemy.orm import Session
-
         return Session(database, expire_on_commit=False)
     return database(expire_on_commit=False) if names else database()
 

@@ -3,15 +3,13 @@
 A timer's thread runs each job, and hands the parts that use asyncio to the application's event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
 import time
 import weakref
 from collections.abc import Coroutine, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from .._base.blocking import is_in_event_loop, run
 from .._databases.deadlines import alarms
@@ -21,10 +19,7 @@ from .._participants.guarded_block import run_alone
 from .._protocol.transport import Transport
 from .databases import StepDatabase
 from .locations import name_cluster_row, write_location
-
-if TYPE_CHECKING:
-    from .steps import Steps
-
+lazy from .steps import Steps
 
 FIRST_DELAY_SECONDS = 3.0
 PROBE_ATTEMPTS = 6  # a new instance may not get requests at once

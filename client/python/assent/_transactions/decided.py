@@ -7,15 +7,13 @@ The row precedes the delegation, so the cluster's query waits for its lock.  If 
 block, the block ends after the delegation, and a hook of that transaction concludes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import functools
 import threading
 import time
 from collections.abc import AsyncIterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._base.blocking import is_blocking, is_in_event_loop, shield
 from .._base.integrations import find_integration
@@ -31,10 +29,8 @@ from .deferred import DeferredTransaction
 from .global_block import check_context, check_outcome
 from .root import LABELS, PREFIX, TIMEOUT_MS, TIMEOUT_MS_MAX, Invitation, Root, draw_id
 from .transaction import AsyncTransaction, Role, Transaction
-
-if TYPE_CHECKING:
-    from .._steps.callers import Caller
-    from .._steps.steps import Execution
+lazy from .._steps.callers import Caller
+lazy from .._steps.steps import Execution
 
 NESTED = (
     "decided_by cannot decide within a joined request, a step, a guarded block or another transaction: make the "

@@ -4,15 +4,13 @@ Whatever the request does first registers a branch that is named after its xid, 
 If the caller's commit decides, a further request registers nothing here, and its own id is derived from that xid.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import itertools
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from .._base.blocking import sleep
 from .._base.call import Call
@@ -21,9 +19,7 @@ from .._protocol.requests import begin_new, report
 from .._protocol.transport import Transport, quote
 from .root import PREFIX, TIMEOUT_MS, Invitation, Root
 from .transaction import BaseTransaction, Role
-
-if TYPE_CHECKING:
-    from .._steps.steps import Execution
+lazy from .._steps.steps import Execution
 
 BEGUN_TWICE = "the transaction has begun twice: all services must use one cluster and namespace"
 

@@ -10,8 +10,6 @@ A synchronous session in an async handler closes a similar cycle: it stops the e
 the lock needs in order to respond.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib
@@ -20,7 +18,7 @@ import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._base.blocking import is_blocking, run, sleep
 from .._base.scope import Scope, current, outside
@@ -34,9 +32,7 @@ from .._databases.savepoints import UNUSABLE_TABLE
 from .._errors import add_note, log
 from .._protocol.transport import Transport, quote
 from .deadlocks import WaitReport
-
-if TYPE_CHECKING:
-    from .transaction import BaseTransaction
+lazy from .transaction import BaseTransaction
 
 FIRST_PAUSE_SECONDS = 0.2
 PAUSE_SECONDS_MAX = 2.0

@@ -9,15 +9,13 @@
 A branch is registered before its work begins, so the cluster knows every branch that a dead application leaves.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math
 import secrets
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
+from typing import Any, Literal, NamedTuple, Self
 
 from .._base.blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
 from .._base.call import Call, format_headers
@@ -58,9 +56,7 @@ from .._protocol.state import (
 from .._protocol.transport import Transport, quote
 from .lock_waits import branch_owners
 from .root import TIMEOUT_MS, Invitation, draw_id
-
-if TYPE_CHECKING:
-    from .._steps.steps import Execution
+lazy from .._steps.steps import Execution
 
 Mode = Literal["XA", "AT", "TCC"]
 
