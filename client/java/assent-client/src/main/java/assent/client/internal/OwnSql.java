@@ -6,10 +6,10 @@ import java.sql.SQLException;
 public enum OwnSql {
     /** The guard's statements, which are no work of the application. Each is prepared and run at once with {@code execute()}. */
     GUARD,
-    /** The others. Their writescount as the application's. */
+    /** The others. Their writes count as the application's. */
     OTHER;
 
-    private static final ThreadLocal<OwnSql> RUNNING = new ThreadLocal<>();
+    private static final ScopedValue<OwnSql> RUNNING = ScopedValue.newInstance();
 
     /** It must not call the application. */
     public interface Work<T> {
@@ -17,17 +17,11 @@ public enum OwnSql {
     }
 
     public <T> T run(Work<T> work) throws SQLException {
-        OwnSql outer = RUNNING.get();
-        RUNNING.set(this);
-        try {
-            return work.run();
-        } finally {
-            RUNNING.set(outer);
-        }
+        return ScopedValue.where(RUNNING, this).call(work::run);
     }
 
     /** Null for a statement of the application. */
     public static OwnSql find() {
-        return RUNNING.get();
+        return RUNNING.isBound() ? RUNNING.get() : null;
     }
 }

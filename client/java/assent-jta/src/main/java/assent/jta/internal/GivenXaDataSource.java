@@ -1,25 +1,19 @@
 package assent.jta.internal;
 
 import java.sql.SQLException;
-import java.util.Objects;
 import java.util.function.Supplier;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
 
 /** Not part of the API. Agroal instantiates a public class; this one stands for an existing data source. */
 public final class GivenXaDataSource extends FixedDataSource implements XADataSource {
-    private static final ThreadLocal<XADataSource> GIVEN = new ThreadLocal<>();
+    private static final ScopedValue<XADataSource> GIVEN = ScopedValue.newInstance();
 
-    private final XADataSource target = Objects.requireNonNull(GIVEN.get());
+    private final XADataSource target = GIVEN.get();
 
     /** Instances that {@code creator} makes stand for {@code target}. */
     public static <T> T with(XADataSource target, Supplier<T> creator) {
-        GIVEN.set(target);
-        try {
-            return creator.get();
-        } finally {
-            GIVEN.remove();
-        }
+        return ScopedValue.where(GIVEN, target).call(creator::get);
     }
 
     @Override

@@ -3,7 +3,6 @@ package assent.spring.steps;
 import java.lang.StackWalker.StackFrame;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Set;
@@ -18,7 +17,7 @@ import org.springframework.util.ClassUtils;
  */
 final class PlainCalls {
     private static final StackWalker WALKER = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
-    private static final ThreadLocal<Boolean> SKIPPED = ThreadLocal.withInitial(() -> false);
+    private static final ScopedValue<Boolean> SKIPPED = ScopedValue.newInstance();
     /** The names and descriptors of the steps of a class. */
     private static final ClassValue<Set<String>> STEPS = new ClassValue<>() {
         @Override
@@ -29,40 +28,25 @@ final class PlainCalls {
         }
     };
 
-    /** It finds only the classes, which is faster. Null before Java 22. */
-    private static final StackWalker CLASS_WALKER = Runtime.version().feature() < 22 ? null : StackWalker.getInstance(
-            Set.of(StackWalker.Option.RETAIN_CLASS_REFERENCE, StackWalker.Option.valueOf("DROP_METHOD_INFO")));
-
-    /** The same for earlier versions. It is never installed as a security manager. */
-    @SuppressWarnings("removal")
-    private static final class ClassLister extends SecurityManager {
-        private static final ClassLister INSTANCE = new ClassLister();
-
-        static Iterator<Class<?>> list() {
-            return Arrays.<Class<?>>asList(INSTANCE.getClassContext()).iterator();
-        }
-    }
+    /** It finds only the classes, which is faster. */
+    private static final StackWalker CLASS_WALKER = StackWalker.getInstance(
+            Set.of(StackWalker.Option.RETAIN_CLASS_REFERENCE, StackWalker.Option.DROP_METHOD_INFO));
 
     private PlainCalls() {
     }
 
     /** For the library's own work below a callback, where no code of the application is on the stack. */
     static <T> T skip(Supplier<T> work) {
-        SKIPPED.set(true);
-        try {
-            return work.get();
-        } finally {
-            SKIPPED.set(false);
-        }
+        return ScopedValue.where(SKIPPED, true).call(work::get);
     }
 
     /** Null if there is none. */
     static String explain() {
-        if (SKIPPED.get()) {
+        if (SKIPPED.isBound()) {
             return null;
         }
-        boolean suspect = CLASS_WALKER == null ? mayHavePlainCall(ClassLister.list())
-                : CLASS_WALKER.walk(frames -> mayHavePlainCall(frames.<Class<?>>map(StackFrame::getDeclaringClass).iterator()));
+        boolean suspect = CLASS_WALKER.walk(
+                frames -> mayHavePlainCall(frames.<Class<?>>map(StackFrame::getDeclaringClass).iterator()));
         StackFrame plain = suspect ? WALKER.walk(frames -> findPlainCall(frames.iterator())) : null;
         return plain == null ? null : "the step " + plain.getClassName() + "." + plain.getMethodName() + "() was called without "
                 + "Spring's proxy, so nothing would confirm or compensate it. Call it on the injected bean, and not on an "
