@@ -469,7 +469,7 @@ def test_other_writes_of_the_block_are_not_watched(shop, caplog):
         with shop.stock.engine.begin() as connection:
             connection.exec_driver_sql(f"insert into account values ('other {shop.order}', 0)")
 
-    shop.run(lambda: shop.place(write, strict=True))
+    shop.run(lambda: shop.place(write))
     shop.verify(True)
     assert shop.has_order(f"other {shop.order}") and not [record for record in caplog.records if record.name == "assent"]
 

@@ -420,7 +420,7 @@ def test_a_send_without_a_table_fails_with_the_remedy(resources, receiver, proxy
         with pytest.raises(assent.Error, match="CONFLICT.*assentctl outbox create postgresql"):
             outbox.send(session, receiver.url)
         for fields in {"xid": "own"}, {"steps": [{"actionUrl": receiver.url}]}:
-            with pytest.raises(ValueError, match="upgrade notes"):
+            with pytest.raises(assent.Error, match="there is no field"):
                 outbox.send(session, receiver.url, **fields)
     assert [path for path, _ in proxy.seen] == ["resource/postgresql/outbox/create"]
 

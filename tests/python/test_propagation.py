@@ -314,7 +314,7 @@ def test_a_caller_of_another_cluster_is_refused_before_the_begin(caller, service
     caller.http.event_hooks["request"], replacement = [send_identity], {"Assent-Cluster": "0123456789abcdef"}
     caller.check_refusal("409: .*FOREIGN: the caller uses the cluster 0123456789abcdef")
     assert (service.calls, client.request("GET", f"transaction/status/{caller.tx.xid}")["nestedCount"]) == (0, 0)
-    replacement = {}  # as from a caller before 0.4
+    replacement = {}  # the header is optional
     with caller.debit():
         caller.credit()
     assert caller.read_balances() == (75, 125)

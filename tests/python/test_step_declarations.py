@@ -95,10 +95,8 @@ def test_a_service_does_not_start_without_its_url(url, monkeypatch):
 
 @pytest.mark.parametrize("kind", [fastapi.FastAPI, starlette.applications.Starlette])
 @pytest.mark.parametrize("settings, message", [
-    ({"key": "short"}, "ASSENT_PROPAGATION_KEY"), ({"strict": False}, "upgrade notes"),
-    ({"required": "/credit"}, "required paths"),
-    ({"unseen_writes": "allow"}, "upgrade notes"), ({"engines": None}, "needs engines"),
-    ({"engine": ENGINE}, "unexpected keyword"),
+    ({"key": "short"}, "ASSENT_PROPAGATION_KEY"), ({"required": "/credit"}, "required paths"),
+    ({"engines": None}, "needs engines"), ({"engine": ENGINE}, "unexpected keyword"),
     ({"engines": ENGINE}, "engines must map"), ({"engines": {"bank": orm.sessionmaker(ENGINE)}}, "engines must map"),
     ({"client": "127.0.0.1:1"}, "client must be"), ({"steps": [undo]}, "steps must be"), ({}, None)])
 def test_a_service_does_not_start_with_a_wrong_setting(kind, settings, message, caplog):

@@ -23,7 +23,6 @@ from ._base.call import read_asgi_target, read_wsgi_target
 from ._base.handler import Handler, wrap_view
 from ._base.keys import read_keys
 from ._base.methods import read_signature
-from ._base.removed import check_removed_value
 from ._base.response import FinalResponse
 from ._base.scope import Scope, current, enter_handler_scope, enter_scope, get_handler_scope
 from ._databases.hook_threads import watch_shutdown
@@ -222,9 +221,6 @@ class JoinMiddleware:
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
         self._get_response = get_response
-        for name in "strict", "unseen_writes":
-            if hasattr(settings, setting := f"ASSENT_{name.upper()}"):
-                _read_setting(setting, None, functools.partial(check_removed_value, name))
         for module in _list_step_modules():
             importlib.import_module(module)
         self._steps = _get_steps() if _list_step_modules() else None

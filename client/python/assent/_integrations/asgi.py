@@ -17,7 +17,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from .._base.blocking import await_to_end, run
 from .._base.call import Request, read_asgi_target
 from .._base.keys import Key, read_keys
-from .._base.removed import check_removed
 from .._base.response import FinalResponse
 from .._base.scope import Scope as RequestScope
 from .._base.scope import current, enter_handler_scope, enter_scope, get_handler_scope
@@ -144,7 +143,6 @@ class JoinMiddleware:
         client: Client | AsyncClient | None = None,
         key: Key | None = None,
         required: Sequence[str] | None = None,
-        **removed: object,
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
         steps    the declared steps of this service, whose callbacks it then serves
@@ -152,7 +150,6 @@ class JoinMiddleware:
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
         """
-        check_removed(removed, "strict", "unseen_writes")
         self._required = RequiredPaths(required)
         self._app = app
         if engines is None and steps is None:

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._base import json as _json
-from .._base.removed import check_removed_value
 from .._errors import Error
 
 NAME_BYTES_MAX = 128
@@ -53,8 +52,6 @@ def check_headers(headers: Mapping[Any, Any]) -> None:
 
 def check_fields(fields: Mapping[str, Any]) -> None:
     for name, value in fields.items():
-        if name in ("xid", "steps"):
-            check_removed_value(name, "...")
         if name not in FIELDS:
             raise Error("INVALID", f"there is no field {name!r}")
         if not isinstance(value, FIELDS[name]) or (FIELDS[name] is int and isinstance(value, int) and value < 0):

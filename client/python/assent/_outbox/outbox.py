@@ -17,7 +17,6 @@ from .._base import json as _json
 from .._base.blocking import is_blocking, make_blocking, run
 from .._base.call import Call
 from .._base.integrations import find_integration, list_integrations
-from .._base.removed import check_removed
 from .._base.scope import warn_once
 from .._databases.database import Database, read_error_code
 from .._databases.local import enlisted
@@ -82,8 +81,7 @@ async def check_transaction(sender: Sender) -> None:
 
 
 class BaseOutbox[C: BaseClient]:
-    def __init__(self, client: C, resource: str, **removed: object) -> None:
-        check_removed(removed, "unlocked")
+    def __init__(self, client: C, resource: str) -> None:
         self._transport = client._transport
         self._resource = resource
         self._table: Table | None = None

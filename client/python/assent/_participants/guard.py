@@ -12,7 +12,6 @@ from .._base.blocking import bind_context, make_blocking, make_blocking_context
 from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_signature
 from .._base.handler import current_handler
 from .._base.integrations import install_integrations
-from .._base.removed import check_removed
 from .._base.scope import warn_once
 from .._base.single_use import make_context
 from .._databases.database import GUARD_TABLE, check_table_name
@@ -69,11 +68,8 @@ def parse_delivery(headers: Headers, consumer: str) -> Call:
 
 
 class BaseGuard:
-    def __init__(
-        self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE, **removed: object
-    ) -> None:
+    def __init__(self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE) -> None:
         """`key` is the content of the nodes' `branch-secret` file, or several.  None accepts unsigned calls."""
-        check_removed(removed, "strict")
         keys = [key] if isinstance(key, str | bytes) else key
         if keys is not None and not keys:
             raise ValueError("the list of keys is empty: pass key=None to accept unsigned calls")

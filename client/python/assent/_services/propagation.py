@@ -7,7 +7,6 @@ from collections.abc import Collection, Container, Iterable, Sequence
 from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlsplit
 
 from .._base.call import Request, list_targets
-from .._base.removed import check_removed_value
 from .._base.scope import warn_once
 from .._errors import Refused
 from .._transactions.root import LABELS, TIMEOUT_MS_MAX, Invitation
@@ -46,8 +45,6 @@ class RequiredPaths:
     def __init__(self, patterns: Sequence[str] | None) -> None:
         entries = [] if patterns is None else list(patterns)
         for one in [patterns] if isinstance(patterns, str) else entries:
-            if str(one).startswith("optional:"):
-                check_removed_value("optional", one)
             if isinstance(patterns, str) or not isinstance(one, str) or not REQUIRED.fullmatch(one):
                 raise ValueError(f"the required paths must be a list such as {EXAMPLE}, and cannot be or have {one!r}")
         self._required = self._compile(entries)

@@ -14,7 +14,6 @@ from .._base.blocking import BlockingContext, make_blocking, make_blocking_conte
 from .._base.call import Call
 from .._base.integrations import install_integrations
 from .._base.json import Encoded, name_fields
-from .._base.removed import check_removed_value
 from .._base.single_use import SingleUse, make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
@@ -133,8 +132,6 @@ class BaseClient:
     def _open_block[T: BaseTransaction](
         self, kind: type[T], wait: float, guard_table: str, fields: dict[str, Any]
     ) -> SingleUse[T]:
-        if "strict" in fields:
-            check_removed_value("strict", fields.pop("strict"))
         if "decided_by" in fields:  # None is an error
             return SingleUse(run_decided(self._transport, wait, fields.pop("decided_by"), fields))
         return SingleUse(run_global(kind, self._transport, wait, check_table_name(guard_table), fields))

@@ -131,23 +131,6 @@ class ConfigurationTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"assent.strict=false", "assent.strict=all", "assent.refused[0]=locks", "assent.writing-threads=none",
-        "assent.steps.reviewed=none", "assent.outbox-unlocked=fail", "assent.outbox-json=library",
-        "assent.propagation.unseen-writes=allow"})
-    void aRemovedSettingNamesItsUpgradeStep(String setting) {
-        assertRefused("upgrade notes", () -> describe(setting, "logging.level.root=off").run());
-    }
-
-    @Test
-    void aRemovedSettingThatAsksForTheOnlyBehaviourIsIgnored() throws Exception {
-        try (ConfigurableApplicationContext context = describe("assent.datasource-resource=bank-a", "assent.strict=true",
-                "assent.intended[0]=locks", "assent.outbox-json=application", "assent.outbox-unlocked=warn").run()) {
-            transfer(context);
-        }
-        assertEquals(List.of(-5L, 5L), World.balances(account));
-    }
-
-    @ParameterizedTest
     @CsvSource({"assent.jms-resource=jms, true", "assent.datasource-resource=bank-a, true", "assent.jta=true, true",
         "assent.jta=false, false", "assent.namespace=, false"})
     void onlyXaEnablesJta(String setting, boolean expected) {

@@ -30,10 +30,9 @@ class RequiredPathsTest {
 
     @Test
     void anEntryThatIsNoPathIsRefused() {
-        for (String entry : List.of("/run/.*", "/run/[0-9]+", "/run/$")) {
+        for (String entry : List.of("/run/.*", "/run/[0-9]+", "/run/$", "run/*")) {
             assertRefused("is not a path", () -> start(entry));
         }
-        assertRefused("upgrade notes", () -> start("optional:/run/*"));
         try (Service s = start("/shop/run/*,/caf%C3%A9")) {
             assertEquals(List.of("/shop/caf%C3%A9"), collectWarnings("assent.spring", "A request to {0} is refused",
                     () -> assertEquals(List.of(400, 400), List.of(post(s.url + "/caf%C3%A9"), post(s.url + "/caf%C3%A9")))));

@@ -17,10 +17,7 @@ public final class RequiredPaths {
 
     public RequiredPaths(List<String> entries) {
         for (String entry : entries) {
-            if (entry.startsWith("optional:")) {
-                throw new IllegalArgumentException("assent.propagation.required: remove '" + entry + "', because a path without "
-                        + "an entry needs no transaction. See \"From 0.5 to 0.6\" in the upgrade notes");
-            } else if (!entry.matches("(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*(?<!\\$)")) { // it would never match
+            if (!entry.matches("(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*(?<!\\$)")) { // it would never match
                 throw new IllegalArgumentException("assent.propagation.required: '" + entry + "' is not a path such as /credit "
                         + "or /accounts/*/credit, in which * matches within a segment and ** any number of segments");
             }

@@ -13,14 +13,12 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import java.util.stream.StreamSupport;
 import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.boot.context.properties.bind.PropertySourcesPlaceholdersResolver;
 import org.springframework.boot.context.properties.bind.handler.NoUnboundElementsBindHandler;
-import org.springframework.boot.context.properties.source.ConfigurationPropertySource;
 import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
 import org.springframework.boot.context.properties.source.UnboundElementsSourceFilter;
 import org.springframework.core.env.ConfigurableEnvironment;
@@ -71,7 +69,6 @@ public record AssentProperties(
 
     /** Throws unless the settings exist and fit together. */
     public static void check(Environment environment) {
-        RemovedSettings.check(environment);
         if (usesJta(environment)) {
             return;
         }
@@ -98,12 +95,9 @@ public record AssentProperties(
     /** A misspelt property is an error, except among environment variables, which assentctl shares. */
     public static AssentProperties bind(Environment environment) {
         Assert.isTrue(environment.getProperty("assent.jta", "true").matches("(?i)true|false"), "assent.jta: use true or false");
-        List<ConfigurationPropertySource> sources = StreamSupport.stream(
-                ConfigurationPropertySources.get(environment).spliterator(), false)
-                .map(source -> source.filter(name -> !RemovedSettings.contains(name))).toList();
-        return new Binder(sources, new PropertySourcesPlaceholdersResolver(environment)).bindOrCreate("assent",
-                Bindable.of(AssentProperties.class),
-                new NoUnboundElementsBindHandler(BindHandler.DEFAULT, new UnboundElementsSourceFilter()));
+        return new Binder(ConfigurationPropertySources.get(environment), new PropertySourcesPlaceholdersResolver(environment))
+                .bindOrCreate("assent", Bindable.of(AssentProperties.class),
+                        new NoUnboundElementsBindHandler(BindHandler.DEFAULT, new UnboundElementsSourceFilter()));
     }
 
     /**
