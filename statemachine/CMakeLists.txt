@@ -111,6 +111,7 @@ add_library(assent_statemachine STATIC
     transactions/message/message.c
     transactions/message/ordering.c
     transactions/message/outbox.c
+    transactions/message/outbox_start.c
     transactions/message/outbox_table.c
     transactions/operator/namespaces.c
     transactions/nest.c

@@ -46,6 +46,20 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
  * cluster may have delivered it and the later rows of its key. */
 bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_outbox *out);
 
+/* Does a move let its namespace begin transactions here? */
+bool sm_outbox_is_open(struct sm *sm, const struct sm_outbox *outbox, int64_t now_us);
+
+/* Before a row starts a saga, the leader commits a mark in its column `owner`.  So a row without one has never
+ * run, whatever the cluster has forgotten.  A mark names the cluster since its latest restore, and the
+ * elapsed time `now_us`. */
+#define SM_OUTBOX_MARK_BYTES 16
+void sm_outbox_make_mark(struct sm *sm, int64_t now_us, char out[SM_OUTBOX_MARK_BYTES + 1]);
+/* May a row with this mark and age have started a transaction that the state lacks?  It may if the mark is
+ * another cluster's, predates a restore, or is nearly as old as the retention.  The `owner` that a submitted
+ * row had before a takeover counts as another cluster's mark. */
+bool sm_outbox_may_have_run(struct sm *sm, const struct sm_outbox *outbox, const char *mark, int64_t age_ms,
+                            int64_t now_us);
+
 /* The global transaction in whose `branch` a row was written.  LOST: it is unknown, or an operator has
  * stopped it.  One that cannot roll back counts as COMMITTED, and so does one whose branch waits for an
  * acknowledgement, which may depend on the message.  It is OPEN until its whole tree has committed.

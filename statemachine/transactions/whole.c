@@ -9,11 +9,11 @@
 void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const struct txn_callback *callback)
 {
     const struct assent_bytes parts[] = {
-        callback->url,           callback->name,         callback->payload,    callback->parent,
-        callback->parent_branch, callback->row_resource, callback->signing_key};
+        callback->url,           callback->name,         callback->payload,     callback->parent,
+        callback->parent_branch, callback->row_resource, callback->signing_key, callback->row_id};
     const bool of_outbox =
         callback->parent.size + callback->parent_branch.size + callback->row_resource.size > 0;
-    const size_t n = callback->signing_key.size > 0 ? 7 : of_outbox ? 6 : 3;
+    const size_t n = callback->row_id.size > 0 ? 8 : callback->signing_key.size > 0 ? 7 : of_outbox ? 6 : 3;
     size_t room = 0;
     for (size_t i = 0; i < n; i++)
         room += row_bytes_size(parts[i]);
@@ -27,10 +27,11 @@ void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const st
 
 struct txn_callback txn_callback_load(struct store_txn *store, struct assent_bytes xid)
 {
-    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK), parts[7] = {{NULL, 0}};
-    for (size_t i = 0; i < 7 && row.size > 0; i++)
+    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK), parts[8] = {{NULL, 0}};
+    for (size_t i = 0; i < 8 && row.size > 0; i++)
         parts[i] = row_take_bytes(&row);
-    return (struct txn_callback){parts[0], parts[1], parts[2], parts[3], parts[4], parts[5], parts[6]};
+    return (struct txn_callback){parts[0], parts[1], parts[2], parts[3],
+                                 parts[4], parts[5], parts[6], parts[7]};
 }
 
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us)

@@ -6,12 +6,13 @@
 #include "statemachine/transactions/branch.h"
 
 /* The row TXN_ROW_CALLBACK.  The first three fields say whom the call goes to.  The others are stored only if
- * one of them is set, and belong to messages of an outbox (message/outbox.h) or to a delegation (delegate.h). */
+ * one of them is set, and belong to the outbox (message/outbox.h) or to a delegation (delegate.h). */
 struct txn_callback {
     struct assent_bytes url, name, payload;
     struct assent_bytes parent, parent_branch; /* the global transaction that a prepared message waits for */
     struct assent_bytes row_resource;          /* the database that has the message's row, if it has a key */
     struct assent_bytes signing_key;           /* of a delegation, whose `name` is the branch of the row */
+    struct assent_bytes row_id;                /* the outbox row that started it: message/outbox_start.h */
 };
 
 void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const struct txn_callback *callback);

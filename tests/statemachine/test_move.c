@@ -231,6 +231,19 @@ static void repetitions_get_their_results(void **state)
     free(response);
 }
 
+static void a_saga_still_knows_its_outbox_row(void **state)
+{
+    (void)state;
+    OK(run(&a, COMMAND_SAGA_SUBMIT, "{'xid':'t'," SAGA ",'ofRow':'r','rowCreatedUs':1}"));
+    begin_move(&a, "");
+    finish_move(&a, "");
+    OK(run(&b, COMMAND_SAGA_SUBMIT,
+           "{'xid':'t'," SAGA ",'ofRow':'r','rowCreatedUs':1,'rowMayHaveRun':true}"));
+    assert_false(sm_bool(&b, "created"));
+    assert_int_equal(run(&b, COMMAND_SAGA_SUBMIT, "{'xid':'t'," SAGA ",'ofRow':'r','rowCreatedUs':2}"),
+                     ASSENT_EXISTS);
+}
+
 static void only_one_cluster_serves(void **state)
 {
     (void)state;
@@ -669,6 +682,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(repetitions_get_their_results),
+        TEST(a_saga_still_knows_its_outbox_row),
         TEST(only_one_cluster_serves),
         TEST(an_abandoned_move_never_opens),
         TEST(a_namespace_in_use_is_not_overwritten),

@@ -3,6 +3,7 @@
 
 #include "common/codec/commands/fields.h"
 #include "common/codec/commands/message_wait.h"
+#include "common/codec/commands/outbox_row.h"
 #include "common/codec/parameters.h"
 #include "common/codec/values.h"
 
@@ -200,6 +201,10 @@ static const struct field saga_submit_fields[] = {
     [TRACESTATE_AT(SAGA_SUBMIT_OPTIONS)] = TRACESTATE,
     [SAGA_SUBMIT_APPLICATION] = APPLICATION,
     [SAGA_SUBMIT_OF_ROW] = NAME("ofRow", FIELD_INTERNAL | SINCE(LEVEL_RELEASE_0_6)),
+    [SAGA_SUBMIT_OF_ROW + OF_ROW_CREATED_US] =
+        UINT("rowCreatedUs", FIELD_INTERNAL | SINCE(LEVEL_ROWS_NAME_SAGAS), INT64_MAX),
+    [SAGA_SUBMIT_OF_ROW + OF_ROW_MAY_HAVE_RUN] =
+        BOOL("rowMayHaveRun", FIELD_INTERNAL | SINCE(LEVEL_RESTORED_ROWS)),
     END,
 };
 #define MESSAGE_FIELDS(steps)                                                                                \

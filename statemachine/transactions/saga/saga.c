@@ -31,6 +31,7 @@
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/message/outbox_start.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
@@ -331,7 +332,11 @@ int saga_submit(struct apply *a)
             if (rv != ASSENT_OK)
                 goto out;
             submit_write(a, xid, &t, &plan);
+            outbox_record_start(a, xid, &t, SAGA_SUBMIT_OF_ROW);
             txn_answer_begin(a, xid, &t, true);
+        } else if (outbox_names_row(a, SAGA_SUBMIT_OF_ROW)) {
+            const bool is_same = submit_same(a, xid, &there, &t, &plan);
+            rv = outbox_repeat_start(a, xid, &there, SAGA_SUBMIT_OF_ROW, is_same);
         } else if (there.outcome == TXN_OUTCOME_IN_DOUBT) {
             rv = txn_decided(a, &there);
         } else if (there.mode == TXN_MODE_SAGA && there.status == TXN_ACTIVE && there.saga.held &&

@@ -127,6 +127,7 @@ static const struct {
     {COMMAND_SAGA_SUBMIT, "{'steps':[{'keepResult':true,'useResults':['a']}]}"},
     {COMMAND_SAGA_SUBMIT, "{'application':'a'}"},
     {COMMAND_SAGA_SUBMIT, "{'ofRow':'r'}"},
+    {COMMAND_SAGA_SUBMIT, "{'ofRow':'r','rowCreatedUs':7,'rowMayHaveRun':true}"},
     {COMMAND_TXN_RESUME, "{'xid':'x','move':'skip','by':'ann','reason':'r','branch':'b'}"},
     {COMMAND_TXN_RESUME, "{'xid':'x','move':'back','by':'ann','reason':'r',"
                          "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
