@@ -58,6 +58,8 @@ int executor_probe_service(struct executor *ex, struct assent_bytes base, execut
         return ASSENT_INVALID;
     if (ex->closing)
         return ASSENT_SHUTDOWN;
+    if (!ex->running) /* the state may not show yet that the cluster is closed */
+        return ASSENT_NO_LEADER;
     struct probe *p = malloc(sizeof *p);
     if (p == NULL)
         return ASSENT_NOMEM;

@@ -50,6 +50,10 @@ static void on_probed(void *data, struct assent_bytes service, const char *error
 int call_start_probe(struct leader_call *call, const struct codec_node *args)
 {
     const struct assent_bytes url = codec_as_bytes(codec_at(args, 0));
+    if (node_is_isolated(call->node)) {
+        call->why = "this cluster is an isolated copy and calls no service";
+        return ASSENT_CONFLICT;
+    }
     const int status = executor_probe_service(call->node->executor, url, on_probed, call);
     if (status == ASSENT_INVALID)
         call->why = "url: it must begin with http:// or https://, and have no query";

@@ -3,7 +3,9 @@
 
     restores.py BUILD"""
 import os
+import select
 import shutil
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -63,6 +65,10 @@ def restore_after_a_replacement() -> None:
             assert "identities leaver" in said and "invoices=1" in said and "differ" not in said, said
         cluster.start()
         until(lambda: "NAMESPACE_CLOSED" in cluster.nodes[0].request("POST", "/api/v1/sequence/invoices", {})[1], "it is closed")
+        with socket.create_server(("127.0.0.1", 0)) as service:
+            url = f"http://127.0.0.1:{service.getsockname()[1]}"
+            assert "NAMESPACE_CLOSED" in cluster.nodes[0].request("POST", "/api/v1/service/probe", {"url": url})[1]
+            assert not select.select([service], [], [], 0)[0], "a closed cluster has sent a probe"
         cluster.ctl("namespace", "confirm", "all=true", check=True)
         status, text = cluster.send("POST", "/api/v1/sequence/invoices", {})
         assert status == 409 and "clock advance" in text, text
