@@ -136,11 +136,13 @@ uint64_t resources_tag(struct store_txn *txn)
     return store_get(txn, STORE_META, bytes_of(tag_key), &row) ? row_take_u64(&row) : 0;
 }
 
+/* A restore keeps the identity, so the tag is the same even if the backup is older than the first resource. */
 static void tag_take(struct apply *a)
 {
     uint8_t room[8];
     struct row_writer w = {room, 0, sizeof(room)};
-    uint64_t tag = a->names.draw & ((UINT64_C(1) << PREPARED_TAG_BITS) - 1);
+    const uint64_t source = a->level >= LEVEL_IDENTITY_TAGS ? names_load_identity(a->txn) : a->names.draw;
+    const uint64_t tag = source & ((UINT64_C(1) << PREPARED_TAG_BITS) - 1);
     if (resources_tag(a->txn) != 0)
         return;
     row_put_u64(&w, tag != 0 ? tag : 1); /* no draw: a state machine under test */
