@@ -330,7 +330,8 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.cluster_tag = sm->cluster_tag;
     a.level = sm->level;
     a.names = sm->names;
-    a.token = names_token(&sm->names, a.position, time_us);
+    names_follow_clock(&a, sm->place.time_us);
+    a.token = names_token(&a.names, a.position, time_us);
     a.out = &sm->scratch;
     a.heard = c->awaited || command.session.kind != SESSION_NONE;
     a.detail[0] = '\0';
@@ -359,6 +360,7 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
         code = once ? execute_once(sm, &a) : execute(&a);
     if (restores) {
         restores_record(&a, previous_us, sm->names.incarnation);
+        names_note_restore(&a, previous_us, &sm->names);
         advance_note_restore(&a, previous_us);
         move_note_restore(&a);
     }
@@ -473,7 +475,7 @@ static void lookup_conclude(const struct apply *a, int code)
     if (a->lookup != NULL && a->lookup->shrunk_us != 0)
         a->lookup->shrunk_us = restores_find_place(a->txn, a->lookup->shrunk_us);
     if (type == QUERY_AUDIT && a->lookup != NULL)
-        restores_list_losses(a->txn, a->lookup);
+        restores_list_losses(a, a->lookup);
     if (code == ASSENT_TXN_NOT_FOUND &&
         (type == QUERY_TXN || type == QUERY_TXN_STATUS || type == QUERY_TXN_TREE))
         (void)lookup_request(a, QUERY_TXN_ARCHIVE);

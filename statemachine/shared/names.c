@@ -1,6 +1,8 @@
 /* The cluster's draw, and tokens that grow beyond the life of one cluster. */
 #include "statemachine/shared/names.h"
 
+#include <sys/param.h>
+
 #include "common/codec/commands/admin.h"
 #include "statemachine/lineage.h"
 #include "statemachine/shared/apply.h"
@@ -9,6 +11,8 @@
 #include "statemachine/store/row.h"
 
 #define NAMES_FORMAT 1
+/* A shorter pause between two commands is not worth a write. */
+#define PAUSE_US_MIN 100
 
 static const char names_key[] = "names";
 static const char lost_key[] = "lost";
@@ -106,6 +110,33 @@ void names_raise_tokens(struct apply *a, uint64_t token)
         return;
     a->names.ahead_us = token - (uint64_t)a->now_us;
     save_names(a);
+}
+
+/* Tokens jump forward only until the restore is declared complete.  Afterwards, as in any other cluster, a
+ * clock that is set ahead leaves them alone. */
+void names_follow_clock(struct apply *a, int64_t previous_us)
+{
+    struct names *n = &a->names;
+    if (a->level < LEVEL_RESTORE_CLOCKS || n->incarnation <= 1 || n->draw == 0)
+        return;
+    const int64_t lead_us = a->now_us + (int64_t)n->ahead_us - a->wall_us, pause_us = a->now_us - previous_us;
+    if (lead_us < -WALL_BEHIND_US && names_lost(a->txn)) {
+        names_raise_tokens(a, (uint64_t)a->wall_us);
+    } else if (lead_us > WALL_SLACK_US && pause_us >= PAUSE_US_MIN && n->ahead_us > 0) {
+        n->ahead_us -= MIN(n->ahead_us, (uint64_t)MIN(lead_us, pause_us / 2));
+        save_names(a);
+    }
+}
+
+/* The lost cluster's tokens have kept at most the lead over its clock that they had in the backup. */
+void names_note_restore(struct apply *a, int64_t backup_us, const struct names *before)
+{
+    if (a->level < LEVEL_RESTORE_CLOCKS)
+        return;
+    const int64_t backup_wall_us = wall_of(a->wall, backup_us);
+    const int64_t lead_us = backup_us + (int64_t)before->ahead_us - backup_wall_us;
+    names_raise_tokens(a, (uint64_t)(MAX(a->wall_us, backup_wall_us) + MAX(lead_us, NAMES_LEAD_US)));
+    a->sm->foreign_events.end = (uint64_t)a->now_us + a->names.ahead_us;
 }
 
 void names_take(struct apply *a)

@@ -8,6 +8,10 @@
  * time of the commands from there on: they are above all earlier ones, of this cluster and of
  * those before it.
  *
+ * The clock of a restored cluster may be wrong.  Its tokens therefore begin NAMES_LEAD_US ahead of
+ * that clock.  They then grow at half speed until the clock has caught up, so that neither the
+ * lead nor an error of the clock stays.
+ *
  * Below feature level 2 names are made of positions alone. */
 #ifndef STATEMACHINE_NAMES_H
 #define STATEMACHINE_NAMES_H
@@ -18,6 +22,9 @@
 struct apply;
 struct command;
 struct store_txn;
+
+/* More than a clock is behind if it has the wrong time zone. */
+#define NAMES_LEAD_US (INT64_C(24) * 3600 * 1000000)
 
 /* One row of META ("names"). */
 struct names {
@@ -31,6 +38,11 @@ struct names names_load(struct store_txn *txn);
 bool names_renewed(const struct names *n, const struct command *c);
 /* The command brings a new draw, unless the cluster has one already. */
 void names_take(struct apply *a);
+/* Call it after the first command of a restored cluster.  `backup_us` is the time of the command before. */
+void names_note_restore(struct apply *a, int64_t backup_us, const struct names *before);
+/* Before each command of a restored cluster, move its tokens towards the wall clock.  `previous_us` is the
+ * time of the command before. */
+void names_follow_clock(struct apply *a, int64_t previous_us);
 /* Was the cluster ever restored or recovered, since feature level 3?  Then the state may lack what was
  * decided before, and the cluster it is a copy of may still run. */
 bool names_lost(struct store_txn *txn);

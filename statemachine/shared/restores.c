@@ -76,6 +76,26 @@ int64_t restores_find_latest_us(struct store_txn *store)
     return r.restored_us;
 }
 
+int64_t restores_estimate_latest_wall_us(const struct apply *a)
+{
+    const int64_t restored_us = restores_find_latest_us(a->txn);
+    if (a->level < LEVEL_RESTORE_CLOCKS || restored_us == 0)
+        return restores_find_latest_wall_us(a->txn);
+    return a->wall_us - (a->now_us - restored_us);
+}
+
+/* The clock may have been corrected after the restore.  Gives the earliest and the latest time of the restore
+ * by any of its settings since. */
+static struct sm_period bound_restore_time(const struct wall *wall, const struct restore *r)
+{
+    struct sm_period bounds = {r->restored_wall_us, r->restored_wall_us};
+    for (uint32_t i = wall->n; i > 0 && wall->rows[i - 1].from_us > r->restored_us; i--) {
+        bounds.from_us = MIN(bounds.from_us, r->restored_us + wall->rows[i - 1].apart_us);
+        bounds.to_us = MAX(bounds.to_us, r->restored_us + wall->rows[i - 1].apart_us);
+    }
+    return bounds;
+}
+
 int64_t restores_find_place(struct store_txn *store, int64_t elapsed_us)
 {
     struct assent_bytes row = load_row(store);
@@ -94,28 +114,30 @@ int64_t restores_find_elapsed(struct store_txn *store, int64_t place)
 }
 
 /* The lost cluster's elapsed time may have fallen behind its wall time by any amount. */
-void restores_widen_lookup(struct store_txn *store, int64_t from_us, int64_t to_us, struct sm_lookup *lookup)
+void restores_widen_lookup(const struct apply *a, int64_t from_us, int64_t to_us, struct sm_lookup *lookup)
 {
-    struct assent_bytes row = load_row(store);
+    struct assent_bytes row = load_row(a->txn);
     int64_t skipped_us = 0;
     for (struct restore r; take_restore(&row, &r); skipped_us += measure_skip(&r)) {
-        if (from_us >= r.restored_wall_us || to_us <= r.backup_wall_us)
+        const int64_t end_us = bound_restore_time(a->wall, &r).to_us;
+        if (from_us >= end_us || to_us <= r.backup_wall_us)
             continue;
         const int64_t first = r.backup_us + skipped_us;
-        const int64_t length_us = MIN(to_us, r.restored_wall_us) - r.backup_wall_us + WALL_BEHIND_US;
+        const int64_t length_us = MIN(to_us, end_us) - r.backup_wall_us + WALL_BEHIND_US;
         lookup->first = MIN(lookup->first, first);
         lookup->end = MAX(lookup->end, first + length_us);
     }
 }
 
-void restores_list_losses(struct store_txn *store, struct sm_lookup *lookup)
+void restores_list_losses(const struct apply *a, struct sm_lookup *lookup)
 {
-    struct assent_bytes row = load_row(store);
+    struct assent_bytes row = load_row(a->txn);
     bool complete = true;
     uint32_t n = 0;
     for (struct restore r; take_restore(&row, &r); n++) {
         complete = complete && n < SM_LOSSES_MAX && (n > 0 || r.incarnation <= 1);
-        lookup->lost[n % SM_LOSSES_MAX] = (struct sm_period){r.backup_wall_us, r.restored_wall_us};
+        lookup->lost[n % SM_LOSSES_MAX] =
+            (struct sm_period){r.backup_wall_us, bound_restore_time(a->wall, &r).from_us};
         lookup->forks_from_us = complete ? r.backup_wall_us : 0;
     }
     lookup->losses = MIN(n, SM_LOSSES_MAX);

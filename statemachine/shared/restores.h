@@ -20,13 +20,15 @@ int64_t restores_find_elapsed(struct store_txn *store, int64_t place);
 
 /* Extend the places [first, end) of `lookup` to the lost transactions that began in [from_us, to_us), by the
  * wall clock. */
-void restores_widen_lookup(struct store_txn *store, int64_t from_us, int64_t to_us, struct sm_lookup *lookup);
+void restores_widen_lookup(const struct apply *a, int64_t from_us, int64_t to_us, struct sm_lookup *lookup);
 /* Fill in `lost` and `forks_from_us`. */
-void restores_list_losses(struct store_txn *store, struct sm_lookup *lookup);
-/* When it was last restored, by the wall clock; 0: never. */
+void restores_list_losses(const struct apply *a, struct sm_lookup *lookup);
+/* When it was last restored, by the wall clock of that moment, which may have been wrong; 0: never. */
 int64_t restores_find_latest_wall_us(struct store_txn *store);
 /* The same in elapsed time. */
 int64_t restores_find_latest_us(struct store_txn *store);
+/* The same by the present wall clock.  It is later by the time for which all nodes have been down since. */
+int64_t restores_estimate_latest_wall_us(const struct apply *a);
 /* Was the cluster restored at LEVEL_RESTORES or later? */
 bool restores_has_any(struct store_txn *store);
 

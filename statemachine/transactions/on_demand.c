@@ -50,7 +50,7 @@ int on_demand_check(struct apply *a, struct assent_bytes xid)
         return refuse(
             a, ASSENT_TXN_NOT_FOUND,
             "no such transaction, and its xid is older than the retention: check the caller's clock");
-    if (drawn_us < restores_find_latest_wall_us(a->txn))
+    if (drawn_us < restores_estimate_latest_wall_us(a))
         return refuse(a, ASSENT_TXN_NOT_FOUND, "no such transaction, and its xid is older than the restore");
     return ASSENT_OK;
 }

@@ -10,7 +10,7 @@
  *     soon as it knows it, and names it when it delegates.
  *   - A replayed request names none.  An xid is therefore refused if it was drawn so long ago that the
  *     retention or a restore may have removed its transaction.  That compares wall clocks, but a wrong clock
- *     can only cause a refusal of new work. */
+ *     has an effect only until it is corrected. */
 #ifndef STATEMACHINE_ON_DEMAND_H
 #define STATEMACHINE_ON_DEMAND_H
 

@@ -285,7 +285,7 @@ static void request_archived(const struct apply *a, const struct txn_filter *f)
     }
     lookup->first = restores_find_place(a->txn, lookup->first);
     lookup->end = restores_find_place(a->txn, lookup->end);
-    restores_widen_lookup(a->txn, f->from_us, f->to_us, lookup);
+    restores_widen_lookup(a, f->from_us, f->to_us, lookup);
 }
 
 /* A page of the namespace's transactions in order of their begin.  `next` is the `after` of the

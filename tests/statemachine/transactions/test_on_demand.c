@@ -149,6 +149,23 @@ static void an_xid_from_before_a_restore_is_refused(void **state)
     assert_int_equal(register_step(h, "tx-6b000009000102030405060708090a0b", "a", ""), ASSENT_OK);
 }
 
+static void a_wrong_clock_during_a_restore_counts_only_until_it_is_corrected(void **state)
+{
+    static const int64_t errors_s[] = {8 * 3600, -600};
+    static const char *const young[] = {"tx-6b000009000102030405060708090a0b",
+                                        "tx-6b00000e000102030405060708090a0b"};
+    struct sm_harness *h = *state;
+    for (uint32_t i = 0; i < 2; i++) {
+        pass_time(h, 5000);
+        h->apart_us += errors_s[i] * 1000000;
+        reach_level(h, LEVEL_NEWEST, 2 + i);
+        ok(h, COMMAND_NAMESPACE_CONFIRM, "{'all':true}");
+        h->apart_us -= errors_s[i] * 1000000;
+        assert_int_equal(register_step(h, XID, "a", ""), ASSENT_TXN_NOT_FOUND);
+        assert_int_equal(register_step(h, young[i], "a", ""), ASSENT_OK);
+    }
+}
+
 static void the_quota_counts_it(void **state)
 {
     struct sm_harness *h = *state;
@@ -178,6 +195,7 @@ int main(void)
         TEST(a_replay_after_the_retention_is_refused),
         TEST(a_long_caller_may_still_begin),
         TEST(an_xid_from_before_a_restore_is_refused),
+        TEST(a_wrong_clock_during_a_restore_counts_only_until_it_is_corrected),
         TEST(the_quota_counts_it),
         cmocka_unit_test_setup_teardown(an_old_log_begins_nothing, set_up_clock, sm_harness_teardown),
     };
