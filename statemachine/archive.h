@@ -45,7 +45,8 @@ enum sm_record_kind {
 };
 
 /* One row for the archive; borrowed until the callback returns.  A record number can have no row, if its
- * transaction has moved on since, or several: branches, then perhaps their transaction. */
+ * transaction has moved on since, or several: branches, then perhaps their transaction.  The map of a
+ * transaction that has shrunk holds only what can still change: `outcome` and, with one, `lastError`. */
 struct sm_record {
     enum sm_record_kind kind;
     uint64_t number;

@@ -12,6 +12,7 @@ add_library(assent_history STATIC
     batch.c
     decisions.c
     document.c
+    outcomes.c
     statements.c)
 target_include_directories(assent_history PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(assent_history PUBLIC assent_databases assent_json PRIVATE PkgConfig::JANSSON PkgConfig::NETTLE)

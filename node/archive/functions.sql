@@ -41,9 +41,12 @@ end
 $$;
 
 -- A row can come again: after a restore, when the archive is enabled anew, and when a transaction ends twice.
+-- That of a transaction which has shrunk has no status: it brings only a change of the outcome.
 create or replace function insert_rows(in_stream bigint, first_record bigint, new_transactions jsonb,
                                        new_branches jsonb, new_events jsonb, new_audit jsonb) returns void
 language plpgsql as $$
+declare
+    changed record;
 begin
     if prepare_partitions('transactions', new_transactions, first_record) then
         insert into transactions as t (namespace, xid, created_at, place, finished_at, status, mode, outcome,
@@ -54,6 +57,7 @@ begin
             nullif(details->>'businessKey', ''), nullif(details->>'parent', ''), in_stream, record, sealed_keys,
             details
         from unpack_rows(new_transactions, first_record)
+        where details ? 'status'
         order by namespace, xid, created_at, record desc
         on conflict (namespace, xid, created_at) do update
         set (finished_at, status, outcome, stream, record, sealed_keys, details) =
@@ -61,6 +65,12 @@ begin
                  excluded.sealed_keys, excluded.details),
             previous_status = coalesce(nullif(t.status, excluded.status), t.previous_status)
         where t.finished_at <= excluded.finished_at;
+        for changed in select * from unpack_rows(new_transactions, first_record) where not details ? 'status' loop
+            update transactions t
+            set (outcome, stream, record, details) =
+                    (nullif(changed.details->>'outcome', ''), in_stream, changed.record, t.details || changed.details)
+            where (t.namespace, t.xid, t.created_at) = (changed.namespace, changed.xid, changed.created_at);
+        end loop;
     end if;
     if prepare_partitions('branches', new_branches, first_record) then
         insert into branches as b (namespace, xid, created_at, ordinal, finished_at, branch, status, outcome,

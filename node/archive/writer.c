@@ -97,6 +97,8 @@ static void on_reported(struct raftlog_propose *report, int status, struct assen
     struct archive_writer *w = report->data;
     (void)result;
     w->reporting = false;
+    if (status != ASSENT_OK) /* it may have been a page of outcomes */
+        w->outcomes = (struct archive_outcome_cursor){};
     if (status == ASSENT_OK && w->urgent && w->leads)
         uv_timer_start(&w->timer, on_tick, 0, TICK_MS);
 }
@@ -116,6 +118,8 @@ static void propose_report(struct archive_writer *w, struct codec_writer *comman
     w->reporting =
         raftlog_propose(w->node->log, &w->report, codec_written(command), on_reported) == ASSENT_OK;
     codec_writer_close(command);
+    if (!w->reporting)
+        w->outcomes = (struct archive_outcome_cursor){};
 }
 
 static void report_failure(struct archive_writer *w, const struct sm_archive *archive, const char *why)
@@ -260,6 +264,22 @@ static void on_installed(void *data, const struct databases_answer *answer)
     run_step(w);
 }
 
+static void on_outcomes_read(void *data, const struct databases_answer *answer)
+{
+    struct archive_writer *w = data;
+    struct sm_archive archive;
+    struct codec_writer command;
+    if (!end_request(w, &archive))
+        return;
+    if (answer->outcome != SM_OUTCOME_SUCCESS) {
+        report_failure(w, &archive, answer->error);
+        return;
+    }
+    codec_writer_init(&command);
+    archive_encode_outcomes(&command, answer, &w->outcomes);
+    propose_report(w, &command);
+}
+
 static void on_week_dropped(void *data, const struct databases_answer *answer)
 {
     struct archive_writer *w = data;
@@ -296,6 +316,15 @@ static void write_batch(struct archive_writer *w, const struct sm_archive *archi
         report_failure(w, archive, "the leader could not encode the batch");
 }
 
+/* The stream is new after a restore, and if the backup is older than the archive, after enabling that again. */
+static bool are_outcomes_due(const struct archive_writer *w, const struct sm_archive *archive)
+{
+    struct sm *sm = w->node->sm;
+    return !w->outcomes.is_at_end && archive->previous_stream != archive->stream &&
+           sm_level(sm) >= LEVEL_ARCHIVED_OUTCOMES &&
+           (archive->previous_stream != 0 || sm_find_horizon(sm).lost);
+}
+
 static bool is_batch_due(const struct archive_writer *w, const struct sm_archive *archive)
 {
     const bool idle = archive->settled == archive->written && archive->missing == 0;
@@ -312,6 +341,7 @@ static void reset_target(struct archive_writer *w, const struct sm_archive *arch
                (w->moved || strcmp(old.resource, w->target.resource) != 0 ||
                 strcmp(old.schema, w->target.schema) != 0);
     w->installed = w->urgent = false;
+    w->outcomes = (struct archive_outcome_cursor){};
     w->failed_in_row = 0;
     w->retry_due_ms = 0;
     w->retention_due_ms = get_now_ms(w) + RETENTION_MS;
@@ -334,6 +364,8 @@ static void run_step(struct archive_writer *w)
     } else if (!w->installed) {
         const bool may_create = archive.previous_stream == 0 || w->moved;
         w->request = archive_install_schema(db, &archive, may_create, on_installed, w);
+    } else if (are_outcomes_due(w, &archive)) {
+        w->request = archive_read_outcomes(db, &archive, &w->outcomes, on_outcomes_read, w);
     } else if (is_batch_due(w, &archive)) {
         write_batch(w, &archive);
     }

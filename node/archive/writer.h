@@ -2,6 +2,8 @@
  *
  *     install the schema -> write a batch -> propose COMMAND_ARCHIVE_ADVANCE -> write the next batch ...
  *
+ * A restored cluster reads the outcomes of the lost one before its first batch, which may overwrite them.
+ *
  * One step runs at a time.  A batch may be empty: it then only verifies that the archive still has what was
  * written.  After a failure the loop reports the error, waits, and begins with the installation again.  Once
  * a minute it drops the weeks whose retention has ended.
@@ -14,6 +16,7 @@
 #include <uv.h>
 
 #include "node/archive/batch.h"
+#include "node/archive/outcomes.h"
 #include "node/databases/databases.h"
 #include "raftlog/raftlog.h"
 
@@ -33,6 +36,7 @@ struct archive_writer {
     bool leads;
     struct archive_target target;
     struct archive_batch batch;
+    struct archive_outcome_cursor outcomes;
     struct databases_request *request; /* NULL: no statement runs */
     struct raftlog_propose report;
     bool reporting; /* the log has `report` */

@@ -103,9 +103,12 @@ static void on_timer(uv_timer_t *timer)
         return;
     }
     /* A leader installs no snapshot, and the request takes the state's lock itself. */
-    if (node->databases == NULL || sm_level(node->sm) < LEVEL_RELEASE_0_6 ||
-        !sm_archive_load(node->sm, &archive) || !sm_find_horizon(node->sm).lost)
+    if (node->databases == NULL || sm_level(node->sm) < LEVEL_RELEASE_0_6 || !sm_find_horizon(node->sm).lost)
         return;
+    if (!sm_archive_load(node->sm, &archive)) { /* it may be younger than the backup, and be enabled again */
+        restart_pass(e, RETRY_MS);
+        return;
+    }
     e->has_more = sm_list_restored(node->sm, &e->page);
     if (e->page.count > 0)
         read_archive(e, &archive);

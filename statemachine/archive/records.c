@@ -24,18 +24,34 @@ static void emit_record(struct batch *b, struct sm_record *record)
     codec_writer_reset(b->a.out);
 }
 
+static void emit_outcome(struct batch *b, const struct txn *t, struct sm_record *record)
+{
+    const bool has_outcome = t->outcome != TXN_OUTCOME_NONE;
+    record->kind = SM_RECORD_TRANSACTION;
+    codec_map(b->a.out, 1u + has_outcome);
+    codec_pair_cstr(b->a.out, "outcome", txn_outcome_name(t->outcome));
+    if (has_outcome)
+        codec_pair_text(b->a.out, "lastError", t->error);
+    emit_record(b, record);
+}
+
 static void emit_txn(struct batch *b, const struct archive_entry *e, struct sm_record *record)
 {
     const struct assent_bytes xid = key_bytes(&e->id);
     struct branch_plan plan;
     struct txn t;
-    if (!archive_load_txn(b->a.txn, e, &t) || t.shrunk)
+    if (!archive_load_txn(b->a.txn, e, &t))
         return;
     record->kind = SM_RECORD_BRANCH;
     record->xid = scoped_name(xid, &record->ns);
     record->place_us = restores_find_place(b->a.txn, t.created_us);
     record->created_us = wall_of(b->a.wall, t.created_us);
     record->finished_us = wall_of(b->a.wall, t.finished_us);
+    if (t.shrunk) {
+        if (archive_is_last_entry(e, txn_count_archived_branches(&t)))
+            emit_outcome(b, &t, record);
+        return;
+    }
     for (uint32_t i = e->ordinal;
          t.mode != TXN_MODE_WORKFLOW && i < t.branches && i < e->ordinal + ARCHIVE_ENTRY_BRANCHES; i++) {
         if (!branch_plan_load_head(b->a.txn, xid, i, &plan))

@@ -10,7 +10,7 @@
  *     LEVEL_RELEASE_0_6 on those of a committed saga that has repeated, skipped or flagged such a step;
  *   - the rows that name its children.
  * It leaves the listings, and stays in the counts.  An outcome that is reported afterwards is stored in the
- * row, and listed, until it is reviewed; the archive does not get it. */
+ * row, and listed, until it is reviewed; the archive gets both changes. */
 #ifndef STATEMACHINE_SHRINK_H
 #define STATEMACHINE_SHRINK_H
 

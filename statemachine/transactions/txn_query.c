@@ -224,7 +224,7 @@ int query_txn(struct apply *a)
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
-    /* The archive's record lacks an outcome that was reported later. */
+    /* The archive's record may still lack an outcome that was reported later. */
     if (t.shrunk && t.outcome == TXN_OUTCOME_NONE && lookup_request(a, QUERY_TXN_ARCHIVE) != NULL)
         a->lookup->shrunk_us = t.created_us;
     txn_write_shown(a, xid, &t, t.mode == TXN_MODE_WORKFLOW ? 0 : branches_shown(a, xid, &t));

@@ -1,4 +1,4 @@
-/* Flags the transactions of a backup when they end, and records the ends that the archive has. */
+/* Flags the transactions of a backup when they end, and records what the archive knows of them. */
 #include "statemachine/transactions/unverified.h"
 
 #include <stdio.h>
@@ -8,15 +8,18 @@
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/txn_index.h"
 
+#define END_PREFIX     "archived_end/"
+#define PENDING_PREFIX "pending_outcome/"
+
 static bool predates_restore(const struct apply *a, const struct txn *t)
 {
     return t->restored || (a->names.incarnation > 1 && t->created_us <= restores_find_latest_us(a->txn));
 }
 
-static struct assent_bytes make_key(struct store_key *k, struct assent_bytes xid)
+static struct assent_bytes make_key(struct store_key *k, const char *prefix, struct assent_bytes xid)
 {
     key_init(k);
-    key_tail(k, bytes_of("archived_end/"));
+    key_tail(k, bytes_of(prefix));
     key_tail(k, xid);
     return key_bytes(k);
 }
@@ -26,7 +29,7 @@ static bool take_archived_end(struct apply *a, struct assent_bytes xid, enum txn
 {
     struct store_key k;
     struct assent_bytes row;
-    if (!store_get(a->txn, STORE_META, make_key(&k, xid), &row))
+    if (!store_get(a->txn, STORE_META, make_key(&k, END_PREFIX, xid), &row))
         return false;
     const enum txn_status archived = (enum txn_status)row_take_u8(&row);
     const int64_t restored_us = (int64_t)row_take_u64(&row);
@@ -34,14 +37,62 @@ static bool take_archived_end(struct apply *a, struct assent_bytes xid, enum txn
     return archived == status && restored_us == restores_find_latest_us(a->txn);
 }
 
+static enum txn_outcome load_pending(struct store_txn *store, struct assent_bytes xid,
+                                     struct assent_bytes *error)
+{
+    struct store_key k;
+    if (store_get(store, STORE_META, make_key(&k, PENDING_PREFIX, xid), error))
+        return (enum txn_outcome)row_take_u8(error);
+    *error = bytes_of("");
+    return TXN_OUTCOME_NONE;
+}
+
+static void raise_pending(struct apply *a, struct assent_bytes xid, enum txn_outcome outcome,
+                          struct assent_bytes error)
+{
+    uint8_t buffer[1 + TXN_ERROR_BYTES_MAX];
+    struct row_writer row = {buffer, 0, sizeof buffer};
+    struct assent_bytes stored_error;
+    struct store_key k;
+    const enum txn_outcome stored = load_pending(a->txn, xid, &stored_error);
+    if (outcome < stored || (outcome == stored && error.size == 0))
+        return;
+    row_put_u8(&row, (uint8_t)outcome);
+    if (error.size > 0)
+        row_put(&row, error.base, error.size);
+    store_put(a->txn, STORE_META, make_key(&k, PENDING_PREFIX, xid), row_written(&row));
+}
+
+/* Removes the record.  Its error must outlive that, so it is copied behind the transaction's reason. */
+static enum txn_outcome take_pending(struct apply *a, struct assent_bytes xid, struct txn *t,
+                                     struct assent_bytes *error)
+{
+    struct store_key k;
+    const enum txn_outcome outcome = load_pending(a->txn, xid, error);
+    if (outcome == TXN_OUTCOME_NONE)
+        return outcome;
+    const size_t used = t->reason.base == t->why ? t->reason.size : 0;
+    *error = text_cut(*error, sizeof t->why - used);
+    error->base = memcpy(t->why + used, error->base, error->size);
+    store_del(a->txn, STORE_META, make_key(&k, PENDING_PREFIX, xid));
+    return outcome;
+}
+
 bool unverified_flag_end(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    if (a->level < LEVEL_RELEASE_0_6 || !predates_restore(a, t) || take_archived_end(a, xid, t->status) ||
-        t->outcome != TXN_OUTCOME_NONE)
+    struct assent_bytes error;
+    if (a->level < LEVEL_RELEASE_0_6 || !predates_restore(a, t))
         return false;
-    t->outcome = TXN_OUTCOME_UNVERIFIED;
-    t->error =
-        bytes_of("unfinished at a restore: the lost cluster may have done more, or ended it otherwise");
+    enum txn_outcome outcome = take_pending(a, xid, t, &error);
+    if (!take_archived_end(a, xid, t->status) && outcome == TXN_OUTCOME_NONE)
+        outcome = TXN_OUTCOME_UNVERIFIED;
+    if (outcome <= t->outcome)
+        return false;
+    if (error.size == 0)
+        error =
+            bytes_of("unfinished at a restore: the lost cluster may have done more, or ended it otherwise");
+    t->outcome = outcome;
+    t->error = error;
     txn_emit_outcome(a, xid, t, t->error);
     return true;
 }
@@ -55,6 +106,17 @@ static bool awaits_archived_end(const struct apply *a, const struct txn *t)
            predates_restore(a, t);
 }
 
+static struct assent_bytes scope_xid(struct store_key *k, struct assent_bytes ns, struct assent_bytes name)
+{
+    key_init(k);
+    if (ns.size > 0) {
+        key_tail(k, ns);
+        key_u8(k, NAMESPACE_MARK);
+    }
+    key_tail(k, name);
+    return key_bytes(k);
+}
+
 static void record_ends(struct apply *a, uint32_t field, enum txn_status status)
 {
     const struct codec_node *names = codec_at(a->command->args, field);
@@ -63,20 +125,42 @@ static void record_ends(struct apply *a, uint32_t field, enum txn_status status)
     key_u8(&row, (uint8_t)status);
     key_u64(&row, (uint64_t)restores_find_latest_us(a->txn));
     for (uint32_t i = 0; i < codec_size(names); i++) {
-        struct store_key xid = {.size = 0}, k;
+        struct store_key stored, k;
         struct txn t;
-        if (ns.size > 0) {
-            key_tail(&xid, ns);
-            key_u8(&xid, NAMESPACE_MARK);
-        }
-        key_tail(&xid, codec_as_bytes(codec_at(names, i)));
-        if (txn_load(a->txn, key_bytes(&xid), &t) && awaits_archived_end(a, &t))
-            store_put(a->txn, STORE_META, make_key(&k, key_bytes(&xid)), key_bytes(&row));
+        const struct assent_bytes xid = scope_xid(&stored, ns, codec_as_bytes(codec_at(names, i)));
+        if (txn_load(a->txn, xid, &t) && awaits_archived_end(a, &t))
+            store_put(a->txn, STORE_META, make_key(&k, END_PREFIX, xid), key_bytes(&row));
     }
+}
+
+/* The place tells the transaction from others that have had its xid. */
+static void record_outcome(struct apply *a, const struct codec_node *row)
+{
+    struct store_key stored;
+    struct txn t;
+    const struct assent_bytes xid =
+        scope_xid(&stored, codec_as_bytes(codec_at(row, ARCHIVED_OUTCOME_NAMESPACE)),
+                  codec_as_bytes(codec_at(row, ARCHIVED_OUTCOME_XID)));
+    const struct assent_bytes error = codec_as_bytes(codec_at(row, ARCHIVED_OUTCOME_ERROR));
+    const enum txn_outcome outcome = codec_as_bool(codec_at(row, ARCHIVED_OUTCOME_HEURISTIC))
+                                         ? TXN_OUTCOME_HEURISTIC
+                                         : TXN_OUTCOME_UNVERIFIED;
+    if (!txn_load(a->txn, xid, &t) || !predates_restore(a, &t) ||
+        (uint64_t)restores_find_place(a->txn, t.created_us) !=
+            codec_as_uint(codec_at(row, ARCHIVED_OUTCOME_PLACE)))
+        return;
+    if (!txn_ended(t.status))
+        raise_pending(a, xid, outcome, error);
+    else if (outcome > t.outcome)
+        txn_flag(a, xid, &t, outcome,
+                 error.size > 0 ? error : bytes_of("the lost cluster has archived this outcome"));
 }
 
 int txn_archived_ends(struct apply *a)
 {
+    const struct codec_node *outcomes = codec_at(a->command->args, TXN_ARCHIVED_ENDS_OUTCOMES);
+    for (uint32_t i = 0; i < codec_size(outcomes); i++)
+        record_outcome(a, codec_at(outcomes, i));
     record_ends(a, TXN_ARCHIVED_ENDS_COMMITTED, TXN_COMMITTED);
     record_ends(a, TXN_ARCHIVED_ENDS_ROLLED_BACK, TXN_ROLLED_BACK);
     return ASSENT_OK;

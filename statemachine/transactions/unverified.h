@@ -8,7 +8,13 @@
  * The leader reads the archive after a restore, and records the ends that it finds
  * (statemachine/archived_ends.h).  A transaction that ends before that, or in another way, is flagged.
  *
- *   META  "archived_end/" xid  -> u8 the status, u64 the time of the restore after which it was read */
+ * It also reads the outcomes that the archive has beyond the backup (node/archive/outcomes.h).  A transaction
+ * that has ended gets its outcome at once, and any other when it ends.
+ *
+ *   META  "archived_end/" xid      -> u8 the status, u64 the time of the restore after which it was read
+ *   META  "pending_outcome/" xid   -> u8 the outcome with which it will end; the error, which may be empty
+ *
+ * The end of the transaction removes both.  A move needs neither, because it waits for that end. */
 #ifndef STATEMACHINE_UNVERIFIED_H
 #define STATEMACHINE_UNVERIFIED_H
 

@@ -428,6 +428,7 @@ def check_isolated_copy(pg, participant):
             copy.open_restored()
             copy.register(address)
             copy.call("POST", "/transaction/saga", {"xid": "held", "steps": [{"actionUrl": f"http://{address}/"}]})
+            assert "isolated copy" in copy.send("POST", "/api/v1/service/probe", {"url": f"http://{address}"})[1]
             copy.nodes[0].kill()
             copy.start()
             copy.peers += free_ports(1)
@@ -507,6 +508,51 @@ def check_decisions(pg, participant):
         assert resolve(xid="later", branch="never-registered") == "OPERATOR"
     until(lambda: pg.execute("""select sum(idx_scan) > 0 from pg_stat_user_indexes where schemaname = 'decisions'
                                 and pg_get_indexdef(indexrelid) like '%incarnation%'""") == "t", "an index finds the incarnation")
+
+
+def check_late_outcomes(pg, _participant):
+    """Outcomes reach the archive after a transaction has shrunk, and come back from it after a restore.
+
+    The second backup is older than the archive and its database."""
+    backups = [str(pg.folder / name) for name in ("with-archive", "without-archive")]
+    xids = [f"late-{i:02}" for i in range(52)]  # more than a page
+
+    def list_archived():
+        return [row["xid"] for row in pg.query("select xid from late.transactions where outcome = 'HEURISTIC' "
+                                               "and details->>'outcome' = outcome order by xid")]
+
+    def list_flagged(cluster):
+        rows = cluster.call("GET", "/transactions?outcome=HEURISTIC&archive=false&limit=100", None, "shop")["transactions"]
+        return sorted(row["xid"] for row in rows if row["lastError"] == "it has committed")
+
+    def review(cluster, xid):
+        cluster.call("POST", f"/transaction/{xid}/settle", {"decision": "reviewed", **WHY}, "shop")
+        cluster.await_archived()
+
+    with Cluster(BUILD) as cluster:
+        for xid in xids:
+            cluster.call("POST", "/transaction/begin", {"xid": xid}, "shop")
+            cluster.call("POST", "/transaction/rollback", {"xid": xid}, "shop")
+        cluster.ctl("snapshot", "save", backups[1], check=True)
+        cluster.register(pg.address)
+        enable(cluster, "late", "--keep-ms", "0")
+        until(lambda: cluster.call("GET", f"/transaction/{xids[-1]}", None, "shop").get("archived"), "they have shrunk")
+        cluster.ctl("snapshot", "save", backups[0], check=True)
+        for xid in xids:
+            cluster.call("POST", "/transaction/rollback", {"xid": xid, "outcome": "HEURISTIC", "reason": "it has committed"}, "shop")
+        cluster.await_archived()
+        assert list_archived() == xids
+        review(cluster, xids.pop())
+        assert list_archived() == xids
+    for backup in backups:
+        pg.execute("update late.streams set written_at = written_at - interval '1 minute'")
+        with Cluster(BUILD, backup=backup) as cluster:
+            if backup == backups[1]:
+                cluster.register(pg.address)
+                enable(cluster, "late")
+            until(lambda: list_flagged(cluster) == xids, "the outcomes are back")
+            review(cluster, xids.pop())
+            assert list_archived() == xids
 
 
 def check_retention(pg, participant):

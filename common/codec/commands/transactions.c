@@ -445,6 +445,14 @@ static const struct field txn_commit_fields[] = {
     [TXN_COMMIT_PREPARED] = BOOL("prepared", 0),
     END,
 };
+static const struct field archived_outcome_fields[] = {
+    [ARCHIVED_OUTCOME_NAMESPACE] = TEXT("namespace", 0, NAMESPACE_BYTES_MAX),
+    [ARCHIVED_OUTCOME_XID] = TEXT("xid", 0, ASSENT_XID_BYTES_MAX),
+    [ARCHIVED_OUTCOME_PLACE] = UINT("place", 0, 0),
+    [ARCHIVED_OUTCOME_HEURISTIC] = BOOL("heuristic", 0),
+    [ARCHIVED_OUTCOME_ERROR] = TEXT("error", 0, CALL_ERROR_BYTES_MAX),
+    END,
+};
 static const struct field txn_archived_ends_fields[] = {
     [TXN_ARCHIVED_ENDS_COMMITTED] = {.name = "committed",
                                      .kind = FIELD_LIST,
@@ -454,6 +462,8 @@ static const struct field txn_archived_ends_fields[] = {
                                        .kind = FIELD_LIST,
                                        .flags = FIELD_NAME,
                                        .max = ASSENT_PAGE_ROWS_MAX},
+    [TXN_ARCHIVED_ENDS_OUTCOMES] =
+        OBJECTS("outcomes", SINCE(LEVEL_ARCHIVED_OUTCOMES), ASSENT_PAGE_ROWS_MAX, archived_outcome_fields),
     END,
 };
 static const struct field txn_finished_fields[] = {

@@ -98,6 +98,8 @@ static const struct {
     {COMMAND_TXN_IMPORT, "{'source':'s','outcomes':[{'xid':'x','mode':'WORKFLOW','status':'COMMITTED',"
                          "'reason':'r','result':'v'}],'by':'ann','reason':'r'}"},
     {COMMAND_TXN_ARCHIVED_ENDS, "{'committed':['a','b'],'rolledBack':['c']}"},
+    {COMMAND_TXN_ARCHIVED_ENDS,
+     "{'outcomes':[{'namespace':'n','xid':'x','place':1,'heuristic':true,'error':'e'}]}"},
     {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b'}"},
     {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b','predatesRestore':true}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x'}"},

@@ -10,12 +10,17 @@
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
 #include "statemachine/archived_ends.h"
+#include "statemachine/lookup.h"
 #include "statemachine/move.h"
 #include "statemachine/restore_state.h"
 
 #define WHO    "'by':'ann','reason':'checked'"
 #define BRANCH "'branches':[{'branch':'b','confirmUrl':'http://p/c','cancelUrl':'http://p/x'}]"
 #define DRAW   0xabc120
+
+static constexpr int64_t MINUTE_US = 60000000;
+static constexpr int64_t HOUR_US = 60 * MINUTE_US;
+static constexpr int64_t DAY_US = 24 * HOUR_US;
 
 __attribute__((format(printf, 3, 4))) static void run(struct sm_harness *h, uint32_t type, const char *format,
                                                       ...)
@@ -165,6 +170,124 @@ static void only_the_same_end_in_the_archive_spares_the_review(void **state)
     expect_state(h, "other", "COMMITTED", "");
 }
 
+static void register_database(struct sm_harness *h)
+{
+    run(h, COMMAND_RESOURCE_PUT,
+        "{'resource':'pg','kind':'postgresql','address':'h:1','database':'d','user':'u'}");
+}
+
+static void the_tag_comes_from_the_identity(void **state)
+{
+    struct sm_harness *h = *state;
+    restore_and_open(h, 2);
+    register_database(h);
+    assert_int_equal(sm_resources_tag(h->sm), DRAW + 1);
+}
+
+static void the_tag_of_an_earlier_release_stays(void **state)
+{
+    struct sm_harness *h = *state;
+    for (int i = 1; i <= 2; i++)
+        run(h, COMMAND_FEATURE_LEVEL, "{'level':%d,'draw':%d,'cluster':8,'incarnation':%d}",
+            LEVEL_RELEASE_0_6, DRAW + i, i);
+    register_database(h);
+    restore_and_open(h, 3);
+    register_database(h);
+    assert_int_equal(sm_resources_tag(h->sm), DRAW + 2);
+}
+
+/* The token of a command that comes `pause_us` after the last one. */
+static int64_t take_token(struct sm_harness *h, int64_t pause_us)
+{
+    h->now_us += pause_us;
+    run(h, COMMAND_TICK, "{}");
+    return (int64_t)sm_event_end(h->sm);
+}
+
+static void tokens_grow_through_a_restore_with_a_wrong_clock(void **state)
+{
+    static const int64_t errors_us[] = {-10 * MINUTE_US, -12 * HOUR_US, 8 * HOUR_US, 0};
+    struct sm_harness *h = *state;
+    h->walled = true;
+    for (int i = 0; i < 4; i++) {
+        const int64_t lost_token = take_token(h, 0) + DAY_US; /* a day after the backup */
+        h->apart_us += DAY_US + errors_us[i];
+        restore_and_open(h, 2 + i);
+        const int64_t first = take_token(h, 0);
+        assert_true(first > lost_token);
+        h->apart_us -= errors_us[i];
+        assert_true(take_token(h, 0) > first);
+        const int64_t later = take_token(h, 3 * DAY_US);
+        assert_true(later > first);
+        assert_int_equal(later, sm_wall_us(h->sm));
+    }
+}
+
+static void tokens_follow_a_clock_that_was_years_behind(void **state)
+{
+    struct sm_harness *h = *state;
+    h->walled = true;
+    restore_and_open(h, 2);
+    h->apart_us = 1000 * DAY_US;
+    const int64_t corrected = take_token(h, 0);
+    assert_int_equal(corrected, sm_wall_us(h->sm));
+    run(h, COMMAND_SETTINGS_PUT, "{'presumeAbort':true," WHO "}");
+    h->apart_us += 1000 * DAY_US;
+    assert_true(take_token(h, 0) < corrected + MINUTE_US);
+}
+
+static void a_fast_clock_hides_no_later_audit_row(void **state)
+{
+    static struct sm_lookup lookup;
+    struct sm_harness *h = *state;
+    struct codec_writer query;
+    h->walled = true;
+    h->apart_us = 9 * HOUR_US;
+    restore_and_open(h, 2);
+    h->apart_us = HOUR_US;
+    run(h, COMMAND_TICK, "{}");
+    codec_writer_init(&query);
+    (void)sm_query_with_lookup(h->sm, sm_encode(&query, true, QUERY_AUDIT, &h->session, "{}"), ROLE_ADMIN,
+                               &lookup);
+    codec_writer_close(&query);
+    assert_int_equal(lookup.losses, 1);
+    assert_in_range(lookup.lost[0].to_us, sm_wall_us(h->sm) - MINUTE_US, sm_wall_us(h->sm));
+}
+
+static void report_archived_outcome(struct sm_harness *h, const char *xid, int64_t place)
+{
+    run(h, COMMAND_TXN_ARCHIVED_ENDS,
+        "{'outcomes':[{'xid':'%s','place':%lld,'heuristic':true,'error':'lost'}]}", xid, (long long)place);
+}
+
+static void the_outcomes_of_the_archive_count(void **state)
+{
+    static const char *const xids[] = {"ended", "decided", "in-doubt", "reused"};
+    struct sm_harness *h = *state;
+    int64_t places[4];
+    for (int i = 0; i < 4; i++) {
+        run(h, COMMAND_TXN_BEGIN, "{'xid':'%s'," BRANCH "}", xids[i]);
+        places[i] = sm_int(h, "createdUs") + (i == 3);
+        if (i != 2)
+            run(h, COMMAND_TXN_COMMIT, "{'xid':'%s'}", xids[i]);
+    }
+    report(h, "ended", SM_OP_CONFIRM, 0, SM_OUTCOME_SUCCESS);
+    report(h, "reused", SM_OP_CONFIRM, 0, SM_OUTCOME_SUCCESS);
+    restore_and_open(h, 2);
+    for (int i = 0; i < 4; i++)
+        report_archived_outcome(h, xids[i], places[i]);
+    report_archived_outcome(h, "unknown", 1);
+    expect_state(h, "reused", "COMMITTED", "");
+    expect_state(h, "in-doubt", "SUSPENDED", "IN_DOUBT");
+    run(h, COMMAND_TXN_ACT, "{'xid':'in-doubt','act':'settle','decision':'commit'," WHO "}");
+    for (int i = 0; i < 3; i++) {
+        if (i > 0)
+            report(h, xids[i], SM_OP_CONFIRM, 0, SM_OUTCOME_SUCCESS);
+        expect_state(h, xids[i], "COMMITTED", "HEURISTIC");
+        assert_string_equal(sm_text(h, "lastError"), "lost");
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, sm_harness_teardown)
@@ -174,6 +297,13 @@ int main(void)
         TEST(an_unknown_xid_must_prove_that_it_is_younger),
         TEST(an_accepted_step_is_called_again_and_a_commit_is_not_compensated),
         TEST(only_the_same_end_in_the_archive_spares_the_review),
+        TEST(the_tag_comes_from_the_identity),
+        cmocka_unit_test_setup_teardown(the_tag_of_an_earlier_release_stays, sm_harness_setup,
+                                        sm_harness_teardown),
+        TEST(tokens_grow_through_a_restore_with_a_wrong_clock),
+        TEST(tokens_follow_a_clock_that_was_years_behind),
+        TEST(a_fast_clock_hides_no_later_audit_row),
+        TEST(the_outcomes_of_the_archive_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
