@@ -40,6 +40,11 @@ static bool has_value(const struct fields *f, const char *name, const char *json
     return strcmp(get_text(f->values, name), json) == 0;
 }
 
+static enum exit_code refuse_empty_filter(const char *name)
+{
+    return usage_error("this value of %s filters nothing: give another, or leave it out", name);
+}
+
 enum exit_code bulk_check_filter(const struct bulk *bulk, const struct fields *filter)
 {
     const char *empty = NULL;
@@ -52,7 +57,9 @@ enum exit_code bulk_check_filter(const struct bulk *bulk, const struct fields *f
         if (i >= QUERY_TXN_LIST_NR)
             return usage_error("--all has no filter %s: save 'txn list --json' in a file, and use --only",
                                name);
-        if (has_value(filter, name, "\"\"") || has_value(filter, name, "false"))
+        if (has_value(filter, name, "\"\""))
+            return refuse_empty_filter(name);
+        if (has_value(filter, name, "false"))
             empty = name;
         else if (i != QUERY_TXN_LIST_FROM_US && i != QUERY_TXN_LIST_OLDER_THAN_MS)
             given = true;
@@ -60,7 +67,7 @@ enum exit_code bulk_check_filter(const struct bulk *bulk, const struct fields *f
             given = given || !has_value(filter, name, "0");
     }
     if (empty != NULL && (!given || is_irreversible(bulk)))
-        return usage_error("this value of %s filters nothing: give another, or leave it out", empty);
+        return refuse_empty_filter(empty);
     return given ? EXIT_DONE : usage_error("--all needs a filter: status=, mode=, errorText= or another");
 }
 

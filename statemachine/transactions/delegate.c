@@ -75,6 +75,8 @@ int txn_delegate(struct apply *a)
     if (query.signing_key.size < STEP_KEY_BYTES_MIN)
         return refuse(a, ASSENT_INVALID, "signingKey: the query needs one of at least %d bytes",
                       STEP_KEY_BYTES_MIN);
+    if (query.url.size == 0 && a->level >= LEVEL_NO_EMPTY_VALUES)
+        return refuse(a, ASSENT_INVALID, "queryUrl: it is empty, so nobody could ask the caller's database");
     int rv = step_check_url(a, "queryUrl", query.url);
     if (rv != ASSENT_OK)
         return rv;

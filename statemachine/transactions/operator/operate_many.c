@@ -38,8 +38,13 @@ static void herd_add(void *data, struct assent_bytes xid, const struct txn *t)
     key_tail(&herd->xids[herd->n++], xid);
 }
 
-/* A filter that is given but matches everything is usually a variable that was not set.  That is an error
- * if no other filter is left, or if the action cannot be undone. */
+static int refuse_empty_filter(struct apply *a, const char *name)
+{
+    return refuse(a, ASSENT_INVALID, "%s: this value filters nothing; give another, or leave it out", name);
+}
+
+/* A filter that is given but matches everything is usually a variable that was not set.  An empty text is always
+ * an error.  False is one if no other filter is left, or if the action cannot be undone. */
 static int check_filter(struct apply *a, const struct order *o)
 {
     const struct command *c = a->command;
@@ -64,12 +69,13 @@ static int check_filter(struct apply *a, const struct order *o)
                 arg_uint(c, at, 0) > 0 || (i != QUERY_TXN_LIST_FROM_US && i != QUERY_TXN_LIST_OLDER_THAN_MS);
         else if (fields[i].kind == FIELD_BOOL ? arg_bool(c, at, false) : arg_bytes(c, at).size > 0)
             given = true;
+        else if (fields[i].kind != FIELD_BOOL && a->level >= LEVEL_NO_EMPTY_VALUES)
+            return refuse_empty_filter(a, fields[i].name);
         else
             empty = fields[i].name;
     }
     if (empty != NULL && (!given || o->act == ACT_FORCE || o->act == ACT_BACK || o->act == ACT_SETTLE))
-        return refuse(a, ASSENT_INVALID, "%s: this value filters nothing; give another, or leave it out",
-                      empty);
+        return refuse_empty_filter(a, empty);
     if (!given)
         return refuse(a, ASSENT_INVALID,
                       "say which transactions: status, mode, olderThanMs or another filter");

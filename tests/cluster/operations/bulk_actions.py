@@ -53,6 +53,7 @@ def check_bulk_actions(cluster: Cluster) -> None:
     begin(cluster, "a", "b", "paused")
     for wrong in ["errorText="], ["mode=TCC", "status="], ["failing=false"], ["olderThanMs=0"], ["prefix=a"]:
         assert cluster.ctl("txn", "force", "--all", *wrong, *WHO).returncode == 2, wrong
+    assert cluster.ctl("txn", "pause", "--all", "mode=TCC", "errorText=", *WHO).returncode == 2
     assert "3 match" in cluster.ctl("txn", "force", "--all", "mode=TCC", "--dry-run", check=True).stdout
     assert force_on_a_terminal(cluster, b"\n", lambda: None)[0] == 1
     assert list_stopped(cluster) == set()

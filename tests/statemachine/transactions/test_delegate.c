@@ -199,6 +199,9 @@ static void other_transactions_cannot_delegate(void **state)
     assert_int_equal(sm_run(h, COMMAND_TXN_DELEGATE,
                             "{'xid':'p','branch':'r','queryUrl':'http://q','signingKey':'short'}"),
                      ASSENT_INVALID);
+    assert_int_equal(
+        sm_run(h, COMMAND_TXN_DELEGATE, "{'xid':'p','branch':'r','queryUrl':'','signingKey':'" KEY "'}"),
+        ASSENT_INVALID);
     sm_advance(h, 61000);
     assert_int_equal(delegate(h, "p", "row"), ASSENT_TXN_DECIDED);
 }

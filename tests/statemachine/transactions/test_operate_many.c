@@ -144,6 +144,9 @@ static void a_filter_that_filters_nothing_is_refused(void **state)
         assert_int_equal(many(h, "retry", beside), ASSENT_OK);
     }
     assert_int_equal(many(h, "force", "'olderThanMs':0,'fromUs':0"), ASSENT_INVALID);
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, "{'level':30}"), ASSENT_OK);
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(many(h, "pause", format("'olderThanMs':1,%s", empty[i])), ASSENT_INVALID);
     assert_string_equal(status_of(h, "a"), "RUNNING");
 }
 
