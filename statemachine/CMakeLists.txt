@@ -124,6 +124,7 @@ add_library(assent_statemachine STATIC
     transactions/retry.c
     transactions/saga/saga.c
     transactions/saga/saga_plan.c
+    transactions/saga/wait_step.c
     transactions/seata.c
     transactions/shrink.c
     transactions/statistics.c

@@ -311,6 +311,7 @@ struct sm_work {
     int64_t forgotten_us;
     bool late;             /* it is taken back because its time was over */
     bool action_succeeded; /* of a compensation */
+    bool only_waited;      /* likewise: its step has no action, so no guard has a row of it */
     /* Of a try that a service makes for a branch at a database: the name to prepare the branch under.
      * Of a branch that the orphan scan finishes: the name that it found.  Else empty. */
     struct assent_bytes prepared_id;

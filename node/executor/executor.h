@@ -14,6 +14,7 @@
  *   Assent-Attempt              0 for the first call
  *   Assent-Mode                 the transaction's, unless the call goes to a broker
  *   Assent-Action               "SUCCESS" in a compensation whose action has succeeded
+ *   Assent-Acknowledged         "true" in the compensation of a step that has no action
  *   traceparent                 as given with the begin, or the span of this call (span_ids.h)
  *
  * followed by the branch's own headers and those of the transaction; the body is the payload.  Transactions

@@ -122,7 +122,7 @@ void branch_move(struct branch_progress *p, enum branch_status to)
 /* ---- progress and reports ---- */
 
 enum { PROGRESS_FORMAT = 2 };
-enum { PROGRESS_IS_CORRECTED = 1, PROGRESS_IS_LATE = 2 };
+enum { PROGRESS_IS_CORRECTED = 1, PROGRESS_IS_LATE = 2, PROGRESS_IS_OUT_OF_TURN = 4 };
 
 void branch_progress_decode(struct assent_bytes row, struct branch_progress *p)
 {
@@ -142,6 +142,7 @@ void branch_progress_decode(struct assent_bytes row, struct branch_progress *p)
     const uint8_t marks = row.size > 0 ? row_take_u8(&row) : 0;
     p->corrected = (marks & PROGRESS_IS_CORRECTED) != 0;
     p->is_late = (marks & PROGRESS_IS_LATE) != 0;
+    p->is_out_of_turn = (marks & PROGRESS_IS_OUT_OF_TURN) != 0;
     p->token = row.size > 0 ? row_take_u64(&row) : 0;
     row_require(row.size == 0);
 }
@@ -210,7 +211,9 @@ void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint3
     row_put_u8(&w, (uint8_t)p->action);
     row_put_u32(&w, p->errors);
     row_put_u32(&w, p->waiting);
-    const bool has_marks = p->corrected || p->is_late || p->token != 0;
+    const int marks = (p->corrected ? PROGRESS_IS_CORRECTED : 0) | (p->is_late ? PROGRESS_IS_LATE : 0) |
+                      (p->is_out_of_turn ? PROGRESS_IS_OUT_OF_TURN : 0);
+    const bool has_marks = marks != 0 || p->token != 0;
     const bool has_outcome = p->outcome != TXN_OUTCOME_NONE || has_marks;
     if (p->acknowledge_us != 0 || p->ongoing != 0 || has_outcome)
         row_put_u64(&w, (uint64_t)p->acknowledge_us);
@@ -219,8 +222,7 @@ void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint3
     if (has_outcome)
         row_put_u8(&w, (uint8_t)p->outcome);
     if (has_marks)
-        row_put_u8(
-            &w, (uint8_t)((p->corrected ? PROGRESS_IS_CORRECTED : 0) | (p->is_late ? PROGRESS_IS_LATE : 0)));
+        row_put_u8(&w, (uint8_t)marks);
     if (p->token != 0)
         row_put_u64(&w, p->token);
     struct store_key k;

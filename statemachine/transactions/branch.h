@@ -154,6 +154,7 @@ struct branch_progress {
     enum txn_outcome outcome; /* of its confirm or cancel */
     bool corrected;           /* since the call that may be in progress was due */
     bool is_late;             /* the success of its action was acknowledged after the saga had turned back */
+    bool is_out_of_turn;      /* no other step waits for its compensation: saga/wait_step.c */
     uint64_t token;           /* of the latest call of a saga's step, if that is not the first; else 0 */
     int64_t asked_for_us;     /* the wait that the last answer asked for; not stored */
 };

@@ -2,6 +2,7 @@
 #include "statemachine/transactions/shrink.h"
 
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
 
@@ -235,6 +236,8 @@ bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
             return true;
         if (a->level >= LEVEL_OUTCOMES_STAY &&
             nest_has_unfinished(a->txn, xid, t)) /* it may get their outcome */
+            return true;
+        if (wait_step_may_reopen(a, xid, t))
             return true;
         shrink_head(a, xid, t);
     }

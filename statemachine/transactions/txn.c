@@ -57,7 +57,8 @@ static const uint16_t txn_next[TXN_STATUS_NR] = {
                    BIT(TXN_COMMITTED) | BIT(TXN_ROLLED_BACK) | BIT(TXN_SUSPENDED) | BIT(TXN_STOPPED),
     [TXN_PREPARING] = BIT(TXN_COMMITTING) | BIT(TXN_ROLLING_BACK) | BIT(TXN_STOPPED),
     [TXN_COMMITTING] = BIT(TXN_COMMITTED) | BIT(TXN_SUSPENDED) | BIT(TXN_STOPPED),
-    [TXN_COMMITTED] = BIT(TXN_ROLLING_BACK), /* a nested saga, when the one around it turns back */
+    [TXN_COMMITTED] = BIT(TXN_ROLLING_BACK),   /* a nested saga, when the one around it turns back */
+    [TXN_ROLLED_BACK] = BIT(TXN_ROLLING_BACK), /* a saga, for a late success: saga/wait_step.c */
     [TXN_ROLLING_BACK] = BIT(TXN_ROLLED_BACK) | BIT(TXN_SUSPENDED) | BIT(TXN_STOPPED),
     [TXN_SUSPENDED] =
         BIT(TXN_ACTIVE) | BIT(TXN_RUNNING) | BIT(TXN_COMMITTING) | BIT(TXN_ROLLING_BACK) | BIT(TXN_STOPPED),
@@ -601,7 +602,7 @@ void txn_retention(struct apply *a, struct assent_bytes id)
     key_tail(&xid, id);
     struct txn t;
     if (!txn_load(a->txn, key_bytes(&xid), &t) || !txn_ended(t.status))
-        return; /* a nested saga turned back after its end: another end has another timer */
+        return; /* a saga has turned back after its end: another end has another timer */
     int64_t kept_us = retention_us(a->txn), due_us = t.finished_us + kept_us;
     if (due_us > a->now_us) { /* it ended once more, or what has ended is kept longer now */
         timer_set_removal(a, due_us, TIMER_RETENTION, key_bytes(&xid));

@@ -22,7 +22,8 @@
  *   COMMITTED, ROLLED_BACK, STOPPED
  *                  the end: finished_us and the timer of the retention are set, nothing is due.
  *                  Only a nested saga that is COMMITTED may still turn back, when the
- *                  transaction around it does
+ *                  transaction around it does; and one that is ROLLED_BACK may have a late
+ *                  success to compensate (saga/wait_step.c)
  *
  * Keys and values (branches: branch.h, finding them: txn_index.h, due calls: work.h)
  *   TXNS  xid 0 HEAD                                everything small, rewritten at each step

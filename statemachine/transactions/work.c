@@ -10,6 +10,7 @@
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/result.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/whole.h"
@@ -266,7 +267,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->style = t->style;
     out->first = out->attempt == 0 && (out->op == SM_OP_ACTION || out->op == SM_OP_TRY) &&
                  (out->ordinal == 0 || t->pending == t->branches);
-    out->keep_result = out->action_succeeded = false;
+    out->keep_result = out->action_succeeded = out->only_waited = false;
     out->result = NULL;
     out->n_sources = 0;
     out->signing_key = (struct assent_bytes){NULL, 0};
@@ -290,7 +291,8 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     if (out->op == SM_OP_COMPENSATE) {
         struct branch_progress progress;
         branch_progress_load(w->txn, out->xid, out->ordinal, t, &plan, &progress);
-        out->action_succeeded = progress.action == SM_OUTCOME_SUCCESS;
+        out->only_waited = wait_step_is_compensated(sm_level(sm), &plan);
+        out->action_succeeded = progress.action == SM_OUTCOME_SUCCESS || out->only_waited;
     }
     out->statements = plan.statements;
     out->business_data = plan.business_data;

@@ -84,21 +84,21 @@ def run_orders(cluster: Cluster, reader: Reader) -> None:
     assert all("/ship" not in CALLS[order] for order in paid)
 
     cluster.kill_leader()
-    assert reader.post(PAY, "late") == reader.post(PAY, "late") == "TXN_DECIDED"
-    assert reader.await_end("late", "ROLLED_BACK", "/reserve", "/release")["outcome"] == "HEURISTIC"
+    assert reader.post(PAY, "late") == reader.post(PAY, "late") == "OK"
+    assert reader.await_end("late", "ROLLED_BACK", "/reserve", "/release", "/refund")["outcome"] == ""
     reader.run(APPROVE.replace("success", "failure"), "rejected")
-    assert reader.await_end("rejected", "ROLLED_BACK", "/reserve", "/book", "/refund", "/release")["outcome"] == ""
-    assert CALLS["rejected"]["/refund"]["results"] == {"paid": {"payment": "p-1"}}
+    assert reader.await_end("rejected", "ROLLED_BACK", "/reserve", "/refund", "/release")["outcome"] == ""
+    assert CALLS["rejected"]["/refund"]["result"] == CALLS["late"]["/refund"]["result"] == {"payment": "p-1"}
     for order in "early", "repeated":
         reader.run(APPROVE, order)
         assert reader.post(PAY, order) == "OK"
-        assert reader.await_end(order, "COMMITTED", "/reserve", "/book", "/ship")["outcome"] == ""
+        assert reader.await_end(order, "COMMITTED", "/reserve", "/ship")["outcome"] == ""
 
 
 def main() -> None:
     with ThreadingHTTPServer(("127.0.0.1", 0), Shop) as shop, Cluster(sys.argv[2], 3) as cluster:
         threading.Thread(target=shop.serve_forever, daemon=True).start()
-        until(lambda: cluster.nodes[0].read_view().get("featureLevel", 0) >= 29, "the feature level rises")
+        until(lambda: cluster.nodes[0].read_view().get("featureLevel", 0) >= 30, "the feature level rises")
         run_orders(cluster, Reader(cluster, f"http://127.0.0.1:{shop.server_port}"))
         shop.shutdown()
 

@@ -29,6 +29,7 @@ struct asked {
     uint32_t branches, serial;          /* `serial`: of the begin, from 0 */
     uint8_t before[ASKED_BRANCHES_MAX]; /* of each branch: those that come before it, a bit each */
     uint8_t skipped;                    /* an operator's skip of it was sent */
+    uint8_t refundable;                 /* steps that only wait and have a compensation */
     bool ordered;                       /* confirms too: `before` says how, also for a reverse order */
     bool reverse;
     uint8_t aside;                /* of Seata's: branches that are confirmed at once; the others in order */

@@ -99,7 +99,7 @@ struct client_report {
 };
 void client_acknowledge(struct world *w, struct assent_bytes xid, struct assent_bytes branch,
                         struct client_report report);
-/* Does this run use the waits of release 0.6, and has the cluster reached its level? */
+/* Does this run use the steps that only wait, and has the cluster reached their level? */
 bool client_may_wait(const struct world *w);
 void client_workflow_again(struct world *w, struct assent_bytes xid);
 
@@ -109,6 +109,8 @@ bool participants_step(struct world *w, struct assent_bytes xid, struct assent_b
 
 /* Somebody approves or refuses a step that only waits. */
 void participants_send_webhook(struct world *w, struct assent_bytes xid, struct assent_bytes branch);
+/* The cluster has accepted its success. */
+void participants_confirm_webhook(struct world *w, struct assent_bytes xid, struct assent_bytes branch);
 
 /* Has a branch been taken back, or will it never be done? */
 bool participants_cancelled(struct world *w, struct assent_bytes xid, struct assent_bytes branch);

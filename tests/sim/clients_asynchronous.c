@@ -2,8 +2,9 @@
  *
  *   asynchronous  submits a saga, asks for its status, and resumes it when it waits for
  *                 an operator; from seed BROKER_SEEDS on, its steps may go through a broker
- *                 From seed WAIT_SEEDS on, a step may only wait for a webhook, which comes at any time; and
- *                 in place of a saga the client may send a delayed message, and cancel it
+ *                 From seed WAIT_SEEDS on, a step may only wait for a webhook, which comes at any time and
+ *                 may have a compensation; and in place of a saga the client may send a delayed message,
+ *                 and cancel it
  *   acknowledge   a participant's report on a step: perhaps too late, perhaps twice.  Whoever
  *                 took one report does not take the opposite (participants.c says when, and
  *                 when never) */
@@ -34,7 +35,7 @@ bool client_may_wait(const struct world *w)
 {
     const uint32_t leader = cluster_leader(w->cluster);
     return w->knobs.seed >= WAIT_SEEDS && leader != 0 && w->nodes[leader].sm != NULL &&
-           sm_level(w->nodes[leader].sm) >= LEVEL_RELEASE_0_6;
+           sm_level(w->nodes[leader].sm) >= LEVEL_WAITS_COMPENSATED;
 }
 
 static void write_url(struct client *c, uint32_t i, bool later, const char *path)
@@ -58,7 +59,13 @@ static void write_step(struct client *c, bool later)
     if (later && client_may_wait(c->world) && client_random(c, 3) == 0) {
         ((struct watch *)c->script)->waiting |= 1u << i;
         c->asked->causes |= CAUSE_LIMIT; /* its webhook may come too late */
-        transaction_nils(c, 2);
+        codec_nil(w);
+        if ((c->asked->serial + i) % 2 == 0) {
+            c->asked->refundable |= (uint8_t)(1u << i);
+            write_url(c, i, later, "compensate");
+        } else {
+            codec_nil(w);
+        }
     } else {
         write_url(c, i, later, later ? "accept" : "action");
         write_url(c, i, later, "compensate");
@@ -307,6 +314,8 @@ static void said(struct client *c, const struct result *r)
     if (v->contrary && v->taken && success && r->code == ASSENT_OK)
         cluster_fail(c->world->cluster, "%s/%s was acknowledged as done, and then as failed", c->xid,
                      v->branch);
+    if (v->report.is_webhook && success && !v->contrary && r->code == ASSENT_OK)
+        participants_confirm_webhook(c->world, client_text(c->xid), client_text(v->branch));
     if (v->report.is_webhook && success && !v->contrary && r->code == ASSENT_TXN_DECIDED) {
         v->expects_flag = true;
         client_query(c, QUERY_TXN_STATUS, 1);

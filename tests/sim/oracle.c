@@ -24,7 +24,7 @@ struct txn_seen {
     const char *status; /* newest */
     uint64_t position;  /* of it */
     int decision, told; /* 0 none, 1 commit, 2 back, 3 stopped */
-    bool begun_told, final;
+    bool begun_told, final, is_flagged;
     const char *ended_told; /* a final status somebody was told; NULL: none */
     uint32_t size;
     uint8_t xid[];
@@ -138,6 +138,12 @@ static bool seen_before(struct world *w, const struct sm_event *e)
     return false;
 }
 
+/* A late webhook may need its compensation after the end. */
+static bool may_reopen(const struct asked *a, const char *status)
+{
+    return a != NULL && a->refundable != 0 && strcmp(status, "ROLLED_BACK") == 0;
+}
+
 void oracle_event(struct world *w, const struct sm_event *e)
 {
     struct oracle *o = w->oracle;
@@ -148,6 +154,12 @@ void oracle_event(struct world *w, const struct sm_event *e)
         o->n++;
         o->unfinished++;
     }
+    if (t->final && may_reopen(asked_of(w, e->xid), t->status) && strcmp(e->status, "ROLLING_BACK") == 0) {
+        t->final = false;
+        o->unfinished++;
+        o->ended[t->decision]--;
+    }
+    t->is_flagged |= e->flag != NULL;
     int decision = decision_of(e->status);
     bool turned = t->decision == 1 && decision == 2 && !asked_may_turn(asked_of(w, e->xid));
     if (t->final || turned || (t->decision == 2 && decision == 1))
@@ -191,6 +203,11 @@ const char *oracle_status(struct world *w, struct assent_bytes xid)
     return t->final ? t->status : NULL;
 }
 
+bool oracle_is_flagged(struct world *w, struct assent_bytes xid)
+{
+    return txn_of(w->oracle, xid)->is_flagged;
+}
+
 int oracle_decision(struct world *w, struct assent_bytes xid)
 {
     return txn_of(w->oracle, xid)->decision;
@@ -228,7 +245,7 @@ void oracle_told(struct world *w, struct assent_bytes xid, const char *status)
     t->begun_told = true;
     if (decision != 0 && !(asked_may_turn(a) && decision == 1))
         t->told = decision;
-    if (ends(a, status))
+    if (ends(a, status) && !may_reopen(a, status))
         t->ended_told = status_name(status);
 }
 

@@ -6,6 +6,8 @@
 
 /* The decision somebody was told and nothing may turn: 0 none, 1 commit, 2 back, 3 stopped. */
 int oracle_told_decision(struct world *w, struct assent_bytes xid);
+/* Has one of its statuses had an outcome? */
+bool oracle_is_flagged(struct world *w, struct assent_bytes xid);
 /* The decision that some node has applied. */
 int oracle_decision(struct world *w, struct assent_bytes xid);
 /* Note what is known when a read begins, and check what the read then says.  After somebody was

@@ -20,7 +20,8 @@ struct row {
     struct asked *asked; /* NULL: not known here */
     uint32_t i;          /* ordinal of the branch, ASKED_BRANCHES_MAX: of the whole */
     bool accepted;       /* its work goes on after the answer */
-    bool only_waits;     /* for a webhook, which nothing undoes */
+    bool only_waits;     /* for a webhook, which may come after the rollback */
+    bool is_confirmed;   /* the cluster has accepted that webhook's success */
     bool tried, cancelled, tombstone, refused;
     bool sender, local, barred;             /* of a message's sender: its local transaction */
     uint32_t confirmed, acted, compensated; /* effects */
@@ -283,8 +284,15 @@ static int op_cancel(struct world *w, struct row *r)
     return 200;
 }
 
+static bool is_refundable(const struct row *r)
+{
+    return r->asked != NULL && (r->asked->refundable & 1u << r->i) != 0;
+}
+
 static int op_compensate(struct world *w, struct row *r)
 {
+    if (is_refundable(r) && r->acted == 0) /* no guard would skip it */
+        cluster_fail(w->cluster, "branch %s: a compensation without a webhook", r->name);
     if (r->compensated == 0 && !r->tombstone) {
         undone(w, r);
         in_order(w, r, behind(r), is_gone, "is taken back before");
@@ -350,6 +358,11 @@ void participants_send_webhook(struct world *w, struct assent_bytes xid, struct 
     if (!w->chaos || !world_chance(w, STREAM_PARTICIPANT, w->knobs.refuse))
         r->acted = 1;
     client_acknowledge(w, xid, branch, (struct client_report){.success = r->acted > 0, .is_webhook = true});
+}
+
+void participants_confirm_webhook(struct world *w, struct assent_bytes xid, struct assent_bytes branch)
+{
+    row_of(w, xid, branch)->is_confirmed = true;
 }
 
 static int op_accept(struct world *w, struct row *r)
@@ -589,6 +602,8 @@ static const char *judge_row(struct world *w, const struct row *r)
         wrong = "had no effect";
     else if (!committed && !r->only_waits && (r->confirmed > 0 || r->acted != r->compensated))
         wrong = "stands";
+    else if (!committed && r->is_confirmed && r->compensated == 0 && !oracle_is_flagged(w, xid))
+        wrong = "is neither compensated nor flagged";
     else if (!committed && r->tried && !r->cancelled)
         wrong = "is still reserved";
     if (wrong == NULL)

@@ -110,6 +110,8 @@ static void put_own(struct call_form *f, const struct sm_work *work)
         call_form_header(f, bytes_of("Assent-Prepared-Id"), work->prepared_id);
     if (work->action_succeeded)
         call_form_header(f, bytes_of("Assent-Action"), bytes_of("SUCCESS"));
+    if (work->only_waited)
+        call_form_header(f, bytes_of("Assent-Acknowledged"), bytes_of("true"));
     if (trace_parent_valid(work->traceparent)) { /* the body of the begin may say anything */
         call_form_header(f, bytes_of("traceparent"), work->traceparent);
         if (trace_state_valid(work->tracestate))

@@ -70,6 +70,7 @@ static const struct {
     {"OUTCOME_OF_CHILD", "the outcome is that of the nested transaction %x"},
     {"RESTORED", "unfinished at a restore: %_"},
     {"NOT_UNDOABLE", "a branch has written to a table without transactions%_"},
+    {"UNCOMPENSATED", "step %b was acknowledged as done, and nothing compensates it"},
 };
 
 /* A viewer's response is concealed text by text.  A part that took the status of a participant's response

@@ -16,9 +16,10 @@
  * A failure that names the token of an earlier attempt changes nothing, because the later call may
  * still succeed.  A success counts whichever call it names.
  *
- * A step without an action is ACCEPTED as soon as it is reached.  An acknowledgement that comes before
- * its step is reached is kept as the `action` of the REGISTERED step, which is then not called.  A kept
- * failure takes effect through the step's timer, so that no saga turns back while its steps begin.
+ * A step without an action is ACCEPTED as soon as it is reached; wait_step.c has its rollback.  An
+ * acknowledgement that comes before its step is reached is kept as the `action` of the REGISTERED step, which
+ * is then not called.  A kept failure takes effect through the step's timer, so that no saga turns back while
+ * its steps begin.
  *
  * A broker's confirmation is reported like a 202.  A compensation that a broker has confirmed stays
  * COMPENSATING until it is acknowledged as done, and is published again after a failure or acknowledgeMs. */
@@ -56,11 +57,10 @@ bool branch_awaits_consumer(const struct branch_plan *plan, const struct branch_
                                         : p->acknowledge_us != 0;
 }
 
-/* One with a compensation was submitted to an earlier release, which did not let it wait. */
 bool branch_only_waits(const struct apply *a, const struct branch_plan *plan)
 {
     return a->level >= LEVEL_RELEASE_0_6 && plan->acknowledge_ms > 0 && plan->url[SM_OP_ACTION].size == 0 &&
-           plan->url[SM_OP_COMPENSATE].size == 0;
+           (plan->url[SM_OP_COMPENSATE].size == 0 || wait_step_is_compensated(a->level, plan));
 }
 
 void branch_begin_attempt(const struct apply *a, const struct branch_plan *plan, struct branch_progress *p)
@@ -276,6 +276,28 @@ static int acknowledge_step(struct apply *a, struct txn *t, const struct acknowl
     return answer(a, ack->xid, t, ack->branch, &p);
 }
 
+/* A success of a step that only waits and has a compensation.  It is recorded even if it contradicts a failure,
+ * or if an operator has skipped the step, because a later rollback must undo it. */
+static int acknowledge_wait(struct apply *a, struct txn *t, const struct acknowledgement *ack, uint32_t i)
+{
+    struct branch_plan plan;
+    struct branch_progress p;
+    if (t->status == TXN_ROLLED_BACK && !branch_plan_load_head(a->txn, ack->xid, 0, &plan))
+        return txn_not_found(a, ack->xid); /* its retention has ended, and its first rows are gone */
+    const bool is_late = saga_has_turned_back(t) && t->status != TXN_STOPPED;
+    if (!is_late)
+        acknowledgement_store_result(a, ack);
+    const bool there = branch_plan_load(a->txn, ack->xid, i, &plan);
+    assert(there);
+    if (!is_late)
+        return acknowledge_step(a, t, ack, i, &plan);
+    const bool is_first = !wait_step_has_success(a->txn, ack->xid, i);
+    branch_progress_load(a->txn, ack->xid, i, t, &plan, &p);
+    if (is_first)
+        wait_step_take_late_success(a, t, ack, i, &p);
+    return answer(a, ack->xid, t, ack->branch, &p);
+}
+
 /* A participant reports the outcome of a step that it accepted. */
 int branch_acknowledge(struct apply *a)
 {
@@ -305,6 +327,9 @@ int branch_acknowledge(struct apply *a)
     if (plan.acknowledge_ms == 0)
         return refuse(a, ASSENT_INVALID, "the step %.*s is not asynchronous", (int)name.size,
                       (const char *)name.base);
+    if (ack.outcome == SM_OUTCOME_SUCCESS && !ack.compensates && wait_step_is_compensated(a->level, &plan) &&
+        (!t.shrunk || wait_step_has_success(a->txn, xid, i)))
+        return acknowledge_wait(a, &t, &ack, i);
     return acknowledge_step(a, &t, &ack, i, &plan);
 }
 

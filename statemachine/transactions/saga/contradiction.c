@@ -27,11 +27,6 @@ struct finding {
     const char *what; /* of the step */
 };
 
-static bool has_turned_back(const struct txn *t)
-{
-    return txn_stands(t) == TXN_ROLLING_BACK || t->status == TXN_ROLLED_BACK;
-}
-
 static struct finding classify_late_success(const struct txn *t, const struct branch_plan *plan,
                                             const struct branch_progress *p)
 {
@@ -51,12 +46,12 @@ static struct finding classify_contradiction(const struct txn *t, const struct a
     const bool succeeded = ack->outcome == SM_OUTCOME_SUCCESS;
     if (p->outcome == TXN_OUTCOME_HEURISTIC)
         return (struct finding){TXN_OUTCOME_NONE, NULL};
-    if (succeeded && ack->compensates && !has_turned_back(t))
+    if (succeeded && ack->compensates && !saga_has_turned_back(t))
         return (struct finding){TXN_OUTCOME_HEURISTIC, compensated_anyway};
     if (succeeded && !ack->compensates && p->action == SM_OUTCOME_FAILURE)
         return (struct finding){TXN_OUTCOME_HEURISTIC, "was acknowledged as done after it had failed"};
     /* A step with an outcome was flagged before, or skipped by an operator who knew of its failure. */
-    if (!succeeded && !ack->compensates && p->action == SM_OUTCOME_SUCCESS && !has_turned_back(t) &&
+    if (!succeeded && !ack->compensates && p->action == SM_OUTCOME_SUCCESS && !saga_has_turned_back(t) &&
         p->outcome == TXN_OUTCOME_NONE)
         return (struct finding){ack->token == 0 && p->token != 0 ? TXN_OUTCOME_UNVERIFIED
                                                                  : TXN_OUTCOME_HEURISTIC,

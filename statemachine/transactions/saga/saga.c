@@ -21,7 +21,8 @@
  * done a part.  A step that could not start is left alone.  Actions start when the steps before
  * them are done, compensations when the steps after them are, so that what was built last is
  * taken down first.  A step with no URL is done the moment it is reached, in the same command,
- * unless it waits for an acknowledgement (acknowledge.c).
+ * unless it waits for an acknowledgement (acknowledge.c).  The compensation of such a step is called only after a
+ * success, however late that comes (wait_step.c).
  * Source: Garcia-Molina and Salem, Sagas; the set of compensations is DTM's. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -79,7 +80,10 @@ static bool step_begin(struct apply *a, struct assent_bytes xid, struct txn *t, 
     const enum sm_outcome early = op == SM_OP_ACTION ? p.action : (enum sm_outcome)0;
     const bool waits =
         op == SM_OP_ACTION && (early != 0 ? early == SM_OUTCOME_FAILURE : branch_only_waits(a, &plan));
-    bool call = plan.url[op].size > 0 && early == 0, due = call && t->status != TXN_SUSPENDED;
+    const bool has_nothing_to_undo = op == SM_OP_COMPENSATE && wait_step_is_compensated(a->level, &plan) &&
+                                     !wait_step_has_success(a->txn, xid, i);
+    const bool call = plan.url[op].size > 0 && early == 0 && !has_nothing_to_undo;
+    const bool due = call && t->status != TXN_SUSPENDED;
     assert(p.waiting == 0);
     branch_move(&p, branch_doing(op));
     p.attempts = p.errors = p.ongoing = 0;
@@ -110,11 +114,21 @@ static bool step_begin(struct apply *a, struct assent_bytes xid, struct txn *t, 
     return true;
 }
 
+static bool step_is_out_of_turn(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i)
+{
+    struct branch_progress p;
+    uint8_t error[TXN_ERROR_BYTES_MAX];
+    step_load_progress(a, xid, t, i, &p, error);
+    return p.is_out_of_turn;
+}
+
 /* Step `i` is done: which steps waited for it alone?  Gives room for `max`. */
 static uint32_t step_followers(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
                                enum sm_op op, uint32_t *ready)
 {
     bool forward = op == SM_OP_ACTION;
+    if (!forward && t->keeps_results && step_is_out_of_turn(a, xid, t, i))
+        return 0;
     if (!t->saga.concurrent) {
         bool last = forward ? i + 1 == t->branches : i == 0;
         if (PLANTED(COMPENSATION_FORWARD) && !forward)
@@ -437,6 +451,11 @@ static void steps_presume_started(struct apply *a, struct assent_bytes xid, stru
     }
 }
 
+bool saga_has_turned_back(const struct txn *t)
+{
+    return txn_stands(t) == TXN_ROLLING_BACK || t->status == TXN_ROLLED_BACK;
+}
+
 void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
     bool begun = (txn_stands(t) != TXN_ACTIVE || t->restored) && t->branches > 0;
@@ -448,9 +467,12 @@ void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct a
     t->decided_us = a->now_us;
     t->finished_us = 0;
     t->pending = 0;
+    const uint32_t under_way = t->saga.cursor;
     steps_presume_started(a, xid, t);
     uint8_t *known = calloc(t->branches + 1, sizeof *known);
     assert(known != NULL);
+    if (!t->saga.concurrent && under_way != t->saga.cursor && a->level >= LEVEL_WAITS_COMPENSATED)
+        (void)step_turn(a, xid, t, under_way, known); /* its call or its wait must end too */
     if (begun && !t->saga.concurrent) { /* all steps up to the one under way were reached, in order */
         bool turned = step_turn(a, xid, t, t->saga.cursor, known);
         assert(turned);
@@ -461,7 +483,8 @@ void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct a
     free(known);
     if (t->children > 0)
         t->waits_for = TXN_WAIT_CHILDREN;
-    else
+    wait_step_flag_uncompensated(a, xid, t);
+    if (t->children == 0)
         saga_back_begin(a, xid, t);
     txn_save(a, xid, t);
 }
@@ -469,11 +492,14 @@ void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct a
 void saga_back_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     uint32_t one, *ready = ready_room(t, &one), n = 0;
-    if (!t->saga.concurrent && t->pending > 0)
-        ready[n++] = PLANTED(COMPENSATION_FORWARD) ? 0 : t->saga.cursor;
+    struct branch_progress p;
+    uint8_t error[TXN_ERROR_BYTES_MAX];
+    if (!t->saga.concurrent && t->pending > 0) {
+        step_load_progress(a, xid, t, t->saga.cursor, &p, error);
+        if (started(p.status)) /* else it was only prepared, and all that is pending is out of turn */
+            ready[n++] = PLANTED(COMPENSATION_FORWARD) ? 0 : t->saga.cursor;
+    }
     for (uint32_t i = 0; t->saga.concurrent && t->pending > 0 && i < t->branches; i++) {
-        struct branch_progress p;
-        uint8_t error[TXN_ERROR_BYTES_MAX];
         step_load_progress(a, xid, t, i, &p, error);
         if (started(p.status) && p.waiting == 0)
             ready[n++] = i;

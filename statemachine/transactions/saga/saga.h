@@ -16,7 +16,7 @@ struct saga_plan {
     uint32_t *behind_at, *behind; /* steps after step i: behind[behind_at[i]..behind_at[i + 1]] */
 };
 int saga_plan_parse(struct apply *a, struct txn *t, struct saga_plan *p);
-/* Refuse a new saga whose compensation a guard would skip, for want of an action. */
+/* Refuse a new saga whose compensation a guard would skip, for want of an action or a wait. */
 int saga_plan_check_actions(struct apply *a, const struct txn *t, const struct saga_plan *p);
 /* Does a step wait for an acknowledgement? */
 bool saga_plan_asynchronous(const struct saga_plan *p);
@@ -45,6 +45,8 @@ void saga_start_held(struct apply *a, struct assent_bytes xid, struct txn *t);
 void saga_failed(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
 /* Turn a running or suspended saga back, for a reason.  Saves. */
 void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
+/* Has its rollback begun?  It may also be complete, suspended or stopped. */
+bool saga_has_turned_back(const struct txn *t);
 /* The first compensations begin.  Does not save. */
 void saga_back_begin(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Operation `op` of step `i` has just been done: on with those that waited for it.  Does
@@ -101,5 +103,19 @@ void contradiction_record(struct apply *a, struct txn *t, const struct acknowled
                           const struct branch_plan *plan, struct branch_progress *p);
 /* The same for a saga whose steps are no longer stored. */
 void contradiction_record_shrunk(struct apply *a, struct txn *t, const struct acknowledgement *ack);
+
+/* ---- the rollback of steps that only wait: wait_step.c ---- */
+
+/* Does the step only wait, and have a compensation? */
+bool wait_step_is_compensated(uint32_t level, const struct branch_plan *plan);
+/* Has a success of such a step been acknowledged? */
+bool wait_step_has_success(struct store_txn *store, struct assent_bytes xid, uint32_t i);
+/* Its first success comes after the saga has turned back: have it compensated.  Saves. */
+void wait_step_take_late_success(struct apply *a, struct txn *t, const struct acknowledgement *ack,
+                                 uint32_t i, struct branch_progress *p);
+/* Can such a success still make this ended transaction ROLLING_BACK again? */
+bool wait_step_may_reopen(const struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* A rollback begins: flag it if a step that only waits has succeeded and has no compensation.  Saves it then. */
+void wait_step_flag_uncompensated(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 #endif /* STATEMACHINE_SAGA_H */

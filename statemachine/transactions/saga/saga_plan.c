@@ -67,7 +67,12 @@ static int parse_step(struct apply *a, struct saga_plan *p, uint32_t i)
         s->name = bytes_of(p->names[i]);
     }
     int rv = branch_plan_check(a, args, SAGA_STEP_OPTIONS, s);
-    return rv == ASSENT_OK ? result_parse_options(a, args, SAGA_STEP_KEEP_RESULT, s) : rv;
+    if (rv == ASSENT_OK)
+        rv = result_parse_options(a, args, SAGA_STEP_KEEP_RESULT, s);
+    if (a->level >= LEVEL_WAITS_COMPENSATED && s->acknowledge_ms > 0 && s->url[SM_OP_ACTION].size == 0 &&
+        s->url[SM_OP_COMPENSATE].size > 0)
+        s->keep_result = true; /* nothing else tells the compensation what to undo */
+    return rv;
 }
 
 /* Every step named exists, none is named by itself; count them. */
@@ -163,7 +168,7 @@ int saga_plan_check_actions(struct apply *a, const struct txn *t, const struct s
 {
     for (uint32_t i = 0; i < p->n && a->level >= LEVEL_RELEASE_0_6 && t->style != SM_STYLE_DTM; i++) {
         const struct branch_plan *s = &p->steps[i];
-        if (s->url[SM_OP_ACTION].size == 0 && s->url[SM_OP_COMPENSATE].size > 0)
+        if (s->url[SM_OP_ACTION].size == 0 && s->url[SM_OP_COMPENSATE].size > 0 && !branch_only_waits(a, s))
             return refuse(
                 a, ASSENT_INVALID,
                 "actionUrl: the step %.*s needs one, because a guard skips a compensation without an action",

@@ -196,6 +196,22 @@ static void so_does_one_after_a_rollback(void **state)
     assert_int_equal(store_count(sm_read(h->sm), STORE_BRANCHES), 0);
 }
 
+static void a_saga_shrinks_only_when_no_late_success_can_need_a_compensation(void **state)
+{
+    struct sm_harness *h = *state;
+    enable_archive(h, 0);
+    run_command(h, COMMAND_SAGA_SUBMIT,
+                "{'xid':'t','steps':[{'compensateUrl':'http://p/c','acknowledgeMs':1000}]}");
+    run_command(h, COMMAND_TXN_ROLLBACK, "{'xid':'t'}");
+    for (int shrunk = 0; shrunk <= 1; shrunk++) {
+        drain_queue(h);
+        assert_string_equal(find_form(h, "t"), shrunk ? "shrunk" : "whole");
+        run_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'01','outcome':'success'}");
+        assert_string_equal(sm_text(h, "status"), shrunk ? "ROLLED_BACK" : "ROLLING_BACK");
+        finish_calls(h);
+    }
+}
+
 static void an_earlier_attempts_failure_flags_no_shrunk_saga(void **state)
 {
     struct sm_harness *h = *state;
@@ -428,6 +444,7 @@ int main(void)
         CASE(a_repeated_acknowledgement_gets_the_same_response),
         CASE(an_earlier_attempts_failure_flags_no_shrunk_saga),
         CASE(so_does_one_after_a_rollback),
+        CASE(a_saga_shrinks_only_when_no_late_success_can_need_a_compensation),
         CASE(the_outcome_row_is_small),
         CASE(every_branch_precedes_its_transaction),
         CASE(a_nested_saga_can_still_turn_back),
