@@ -97,8 +97,12 @@ static uint32_t choose_pause_ms(const struct relay_table *t, uint64_t now_ms)
         return is_executor_behind(t->relay->node) ? BACKLOG_PAUSE_MS : 0;
     if (t->idle && t->woken)
         return 0;
-    return t->active_until_ms > now_ms ? ACTIVE_PAUSE_MS
-                                       : MIN(2 * MAX(t->pause_ms, ACTIVE_PAUSE_MS), IDLE_PAUSE_MS);
+    if (t->active_until_ms > now_ms)
+        return ACTIVE_PAUSE_MS;
+    const uint32_t pause_ms = MIN(2 * MAX(t->pause_ms, ACTIVE_PAUSE_MS), IDLE_PAUSE_MS);
+    if (t->swept[0] == 0)
+        return pause_ms;
+    return (uint32_t)MIN(pause_ms, MAX(t->sweep_ms, now_ms + ACTIVE_PAUSE_MS) - now_ms); /* the next page */
 }
 
 void relay_end_round(struct relay_table *t, const char *error)

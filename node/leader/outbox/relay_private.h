@@ -57,7 +57,6 @@ struct relay_table {
     bool marked;   /* rows may be submitted, waiting or held */
     bool counted;  /* the counts are 0, and no row was seen since */
     bool doubts;   /* a change rests on something that the state lacks */
-    bool outrun;   /* the sweep has met a message that ended after `ended_us`, so it starts again */
     /* Loop times. */
     uint64_t due_ms, active_until_ms, sweep_ms, count_ms, reported_ms;
     uint32_t pause_ms, peek_rows;
@@ -66,6 +65,8 @@ struct relay_table {
     struct relay_floor floor;
     struct resource_call adoption;     /* of a found one */
     int64_t swept[RELAY_SWEPT_STATES]; /* the positions after which the sweep goes on */
+    uint32_t quick_passes;             /* over the submitted rows, before the sweep slows down again */
+    uint32_t outrun_rows;              /* on its last page, whose messages ended after `ended_us` */
     /* By sm_time_us(): when the changes were last written, and up to when the sweep counts messages as ended.
      * That stays while it goes on, so it deletes no row after it has kept an earlier one of the same key. */
     int64_t written_us, ended_us;

@@ -4,7 +4,10 @@
  *     sweep the rows that are submitted, waiting or held
  *     confirm the leadership -> write the changes of the sweep and of the last batch
  *     count, for the metrics
- *     peek at the first ready rows -> fetch them -> batch.c */
+ *     peek at the first ready rows -> fetch them -> batch.c
+ *
+ * The sweep reads one page in a round, and each pass goes on to the last row, however many sagas wait in
+ * front of it.  Its pace follows the activity: see choose_sweep_pause_ms(). */
 #include "node/leader/outbox/relay_private.h"
 
 #include <inttypes.h>
@@ -21,7 +24,9 @@
 #define COUNT_MS       5000u
 #define SWEEP_MS       50u /* after a sweep that has kept more than a few rows */
 #define SWEEP_FEW_ROWS 100u
+#define QUICK_SWEEP_MS 100u
 #define IDLE_SWEEP_MS  1000u
+#define QUICK_PASSES   2u /* the one under way may be too old to delete a row */
 #define PEEK_ROWS_MIN  8u
 #define NUMBER_BYTES   24
 
@@ -89,6 +94,7 @@ struct outbox_change *round_add_change(struct relay_table *t, const char *xid, e
     change->from = from;
     change->to = to;
     t->idle = t->counted = false;
+    t->quick_passes = QUICK_PASSES;
     return change;
 }
 
@@ -306,7 +312,7 @@ static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_st
     }
     const enum sm_outbox_message message = sm_outbox_check_message(sm, stored, bytes_of(xid), t->ended_us);
     t->doubts |= message == SM_MESSAGE_ABSENT; /* its retention has ended */
-    t->outrun |= message == SM_MESSAGE_ENDED_LATER;
+    t->outrun_rows += message == SM_MESSAGE_ENDED_LATER;
     return message == SM_MESSAGE_OPEN || message == SM_MESSAGE_ENDED_LATER ? state : OUTBOX_DELETED;
 }
 
@@ -340,9 +346,17 @@ static bool sweep_state(struct relay_table *t, const struct databases_answer *an
             t->floor.position = MIN(t->floor.position, position);
         t->swept[which] = MAX(t->swept[which], position);
     }
-    if (!is_full || (state == OUTBOX_SUBMITTED && t->outrun))
+    if (!is_full)
         t->swept[which] = 0;
     return is_full;
+}
+
+/* After a full page.  `due` of its rows have changed, or will in the next pass. */
+static uint32_t choose_sweep_pause_ms(const struct relay_table *t, uint32_t due)
+{
+    if (due > SWEEP_FEW_ROWS)
+        return 0;
+    return t->quick_passes > 0 ? QUICK_SWEEP_MS : IDLE_SWEEP_MS;
 }
 
 static void on_swept(void *data, const struct databases_answer *answer)
@@ -352,7 +366,7 @@ static void on_swept(void *data, const struct databases_answer *answer)
     bool from_start = true, is_full = false;
     if (!take_response(t, answer) || !enter_state(t))
         return;
-    t->outrun = false;
+    t->outrun_rows = 0;
     for (uint32_t i = 0; i < RELAY_SWEPT_STATES; i++) {
         from_start &= t->swept[i] == 0;
         is_full |= sweep_state(t, answer, i);
@@ -360,7 +374,11 @@ static void on_swept(void *data, const struct databases_answer *answer)
     node_sm_leave(t->relay->node);
     const uint32_t changed = t->n_changes - changes_before, kept = answer->rows - changed;
     t->marked = !from_start || is_full || kept > 0;
-    t->sweep_ms = get_now_ms(t) + (is_full                 ? (changed > 0 || t->outrun ? 0 : IDLE_SWEEP_MS)
+    if (changed + t->outrun_rows > 0)
+        t->quick_passes = QUICK_PASSES;
+    else if (t->swept[0] == 0 && t->quick_passes > 0)
+        t->quick_passes--;
+    t->sweep_ms = get_now_ms(t) + (is_full ? choose_sweep_pause_ms(t, changed + t->outrun_rows)
                                    : kept > SWEEP_FEW_ROWS ? SWEEP_MS
                                                            : 0);
     if (t->claimed || t->n_changes > 0)
