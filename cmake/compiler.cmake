@@ -64,3 +64,8 @@ if(ASSENT_WHOLE)
     set(ASSENT_WHOLE_COMPILE -flto -ffat-lto-objects)
     add_link_options($<IF:$<BOOL:$<TARGET_PROPERTY:ASSENT_WHOLE>>,-flto=auto,-fno-lto>)
 endif()
+
+# For a target that uses #embed.  Debian's ccache would reuse an object although the embedded file has changed.
+function(assent_bypass_compiler_cache target)
+    set_target_properties(${target} PROPERTIES C_COMPILER_LAUNCHER "")
+endfunction()

@@ -98,7 +98,7 @@ void report_timeline_name(const struct report *p, size_t event, char *name, size
 void report_intervals(const struct report *p, const char *file, const char *title, const size_t *invokes,
                       uint32_t n);
 
-/* Files of this folder, included as text (CMakeLists.txt). */
-extern const char report_css[], report_timeline_js[];
+/* Files of this folder, as text. */
+extern const unsigned char report_css[], report_timeline_js[];
 
 #endif

@@ -8,9 +8,9 @@
 #define TIMEOUT_MS     15000
 #define CALL_BYTES_MAX 512
 
-/* schema.sql and functions.sql */
 static const uint8_t install_sql[] = {
-#include "archive_sql.inc"
+#embed "schema.sql" suffix(, )
+#embed "functions.sql"
 };
 
 static struct assent_bytes get_bytes(const struct text *text)

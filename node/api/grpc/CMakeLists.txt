@@ -17,18 +17,17 @@ list(TRANSFORM read APPEND .pb-c.h OUTPUT_VARIABLE headers)
 list(TRANSFORM headers PREPEND ${CMAKE_CURRENT_BINARY_DIR}/)
 file(GLOB_RECURSE protos CONFIGURE_DEPENDS ${folder}/*.proto)
 set(set ${CMAKE_CURRENT_BINARY_DIR}/protos.pb)
-set(protos_c ${CMAKE_CURRENT_BINARY_DIR}/grpc_protos.c)
 
 add_custom_command(OUTPUT ${written} ${headers} VERBATIM
     COMMAND ${ASSENT_PROTOC_C} -I ${folder} --c_out=${CMAKE_CURRENT_BINARY_DIR} ${read_files}
     DEPENDS ${protos})
-add_custom_command(OUTPUT ${protos_c} VERBATIM
+add_custom_command(OUTPUT ${set} VERBATIM
     COMMAND ${ASSENT_PROTOC_C} -I ${folder} --include_imports --descriptor_set_out=${set} ${served_files}
-    COMMAND ${CMAKE_COMMAND} -DIN=${set} -DOUT=${protos_c} -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
-    DEPENDS ${protos} embed.cmake)
-add_custom_target(grpc_files DEPENDS ${written} ${headers} ${protos_c})
+    DEPENDS ${protos})
+add_custom_target(grpc_files DEPENDS ${written} ${headers} ${set})
 add_dependencies(generated grpc_files)
-add_library(assent_protos STATIC ${written} ${protos_c} ${headers})
-target_compile_options(assent_protos PRIVATE -w)
+add_library(assent_protos STATIC grpc_protos.c ${written} ${headers} ${set})
+target_compile_options(assent_protos PRIVATE -w --embed-dir=${CMAKE_CURRENT_BINARY_DIR})
+assent_bypass_compiler_cache(assent_protos)
 target_include_directories(assent_protos SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(assent_protos PUBLIC PkgConfig::LIBPROTOBUF_C)

@@ -1,4 +1,4 @@
-/* The proto files of proto/ in the program, as a google.protobuf.FileDescriptorSet; written by the build. */
+/* The proto files of proto/ in the program, as a google.protobuf.FileDescriptorSet. */
 #ifndef NODE_GRPC_PROTOS_H
 #define NODE_GRPC_PROTOS_H
 
