@@ -1,5 +1,4 @@
-# The server and its packages must also build with the compiler and CMake of a bare Debian 12 or 13.
-cmake_minimum_required(VERSION 3.25...4.4)
+cmake_minimum_required(VERSION 4.4)
 include(cmake/version.cmake)
 assent_read_version(version)
 project(assent VERSION ${version} LANGUAGES C)

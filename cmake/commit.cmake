@@ -1,5 +1,5 @@
 # Writes the one source file that holds the commit id, if it has changed: cmake -DOUT=FILE -P commit.cmake
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 include(${CMAKE_CURRENT_LIST_DIR}/version.cmake)
 assent_read_commit(commit)
 assent_run_git(changes status --porcelain --untracked-files=no)

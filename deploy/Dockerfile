@@ -1,16 +1,21 @@
-# assentd with the operator's tool and the demonstrations, on Debian 12.  In the folder of the sources:
+# assentd with the operator's tool and the demonstrations, on Debian 13.  In the folder of the sources:
 #   make image
 # docs/how-to/kubernetes.md says how the image is used.
-FROM debian:12-slim AS build
+FROM debian:13-slim AS build
 WORKDIR /assent
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates file
+COPY --from=mambaorg/micromamba:2.9.0 /bin/micromamba /usr/local/bin/
+COPY deploy/toolchain.sh deploy/
+RUN deploy/toolchain.sh /opt/assent-toolchain
+ENV PATH=/opt/assent-toolchain/bin:$PATH
 COPY deploy/packages.txt deploy/setup.sh deploy/
-RUN deploy/setup.sh build guard && apt-get install -y --no-install-recommends file
+RUN deploy/setup.sh build guard
 COPY . .
 ARG PACKAGE_VERSION
 ARG ASSENT_COMMIT
 RUN deploy/debian/build.sh build/package build/packages "$(nproc)"
 
-FROM debian:12-slim
+FROM debian:13-slim
 # A number in the range of the system's own users, the same in every image: volumes belong to it.
 RUN groupadd --system --gid 900 assent \
     && useradd --system --uid 900 --gid assent --home-dir /var/lib/assent --no-create-home --shell /usr/sbin/nologin assent

@@ -45,13 +45,13 @@ services:
       node-1: {condition: service_healthy}
 
   prometheus:
-    image: prom/prometheus:v2.53.0
+    image: prom/prometheus:v3.16.0
     profiles: [monitoring]
     volumes: ["./prometheus:/etc/prometheus:ro"]
     command: [--config.file=/etc/prometheus/prometheus.yaml]
     ports: ["127.0.0.1:9090:9090"]
   grafana:
-    image: grafana/grafana:11.2.0
+    image: grafana/grafana:13.3.1
     profiles: [monitoring]
     environment: {GF_AUTH_ANONYMOUS_ENABLED: "true"}
     volumes:

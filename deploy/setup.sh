@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs the missing packages of deploy/packages.txt with apt, through sudo unless run by root.
 # It prints the changes first.  It starts and enables no server, creates no database cluster,
-# and stops if apt would remove a package or upgrade an installed server.
+# and stops if apt would remove a package or upgrade an installed server.  It installs nothing while
+# the compiler, CMake or, for the tests, Python is missing or too old.
 #
 # usage: setup.sh [GROUP...]    build guard databases test integration package check; default: all
 # ASSENT_SETUP=no in the environment makes it do nothing.
@@ -36,6 +37,30 @@ has_program() {
     /*) ls $1 >/dev/null 2>&1 ;;
     *) command -v "$1" >/dev/null ;;
     esac
+}
+
+# check_version NAME REQUIRED FOUND: adds to `lacking` unless FOUND is REQUIRED or later.
+check_version() {
+    printf '%s\n' "$2" "$3" | sort -C -V || lacking="${lacking:+$lacking, }$1 $2 (found: ${3:-none})"
+}
+
+# shellcheck disable=SC2086 # CC may have arguments
+read_compiler_macro() { ${CC:-cc} -dM -E -x c /dev/null 2>/dev/null | sed -n "s/^#define $1 //p"; }
+
+check_toolchain() {
+    lacking=''
+    case " $groups " in *" build "*)
+        clang=$(read_compiler_macro __clang_major__)
+        if [ -n "$clang" ]; then check_version clang 22 "$clang"; else check_version GCC 16 "$(read_compiler_macro __GNUC__)"; fi
+        check_version CMake 4.4 "$(cmake --version 2>/dev/null | sed -n 's/^cmake version //p')"
+        ;;
+    esac
+    case " $groups " in *" test "* | *" check "*)
+        check_version Python 3.15 "$(python3 --version 2>/dev/null | sed -n 's/^Python //p')"
+        ;;
+    esac
+    [ -z "$lacking" ] || die "assent needs $lacking. Nothing was installed." \
+        "'deploy/toolchain.sh DIRECTORY' installs the toolchain; see \"Toolchain\" in docs/how-to/install.md."
 }
 
 find_installed_version() {
@@ -147,10 +172,10 @@ set_up_packages() {
     say "installed; no server was started or enabled"
 }
 
-# set_up_conda_tool PROGRAM PACKAGE: for what Debian does not package.
+# set_up_conda_tool PROGRAM PACKAGE=VERSION: for what Debian does not package.
 # The directory is outside any home: under root, tests run mysqld as nobody.
 set_up_conda_tool() {
-    [ ! -x "$tools/bin/$1" ] || return 0
+    ! has_program "$tools/conda-meta/${2%=*}-${2#*=}.*" || return 0
     if ! command -v micromamba >/dev/null; then
         say "micromamba is not installed, so $1 is not; tests that need it are skipped"
         return
@@ -192,6 +217,7 @@ done
 groups=${*:-$(sed -n 's/^# --- \([a-z]*\):.*/\1/p' "$list" | xargs)}
 case " $groups " in *" databases "*) ;; *" test "*) groups="$groups databases" ;; esac
 
+check_toolchain
 if command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; then
     set_up_packages
 else
@@ -199,4 +225,4 @@ else
 fi
 case " $groups " in *" databases "*) set_up_mariadb_copy ;; esac
 case " $groups " in *" test "*) set_up_conda_tool mysqld mysql-server=8.4 ;; esac
-case " $groups " in *" integration "*) set_up_conda_tool helm kubernetes-helm=3 ;; esac
+case " $groups " in *" integration "*) set_up_conda_tool helm kubernetes-helm=4 ;; esac

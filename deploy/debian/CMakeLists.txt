@@ -2,7 +2,7 @@
 #   cmake -S deploy/debian -B OUT -DTREE=DIR [-DPACKAGE_VERSION=VERSION] [-DLISTS_ONLY=ON]; cd OUT && cpack
 # TREE is the folder that `cmake --install --prefix` has filled.  OUT/root/PACKAGE holds what goes into each package.
 # LISTS_ONLY leaves out what takes time: stripping, and the search for the packages that the programs need.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(assent_packages LANGUAGES NONE)
 
 set(source ${CMAKE_CURRENT_SOURCE_DIR}/../..)

@@ -4,19 +4,21 @@
     image.py SOURCES WORK        as root; minutes, because it builds assent
 
 The image lies in WORK/image; WORK/base, the bare system, is kept for the next run.  Debian's minbase stands for
-debian:12-slim.  In the end the image's program runs as a cluster of one node, as its user, in a network of its own, until the
-image's health check succeeds."""
+debian:13-slim, and a program of this machine for one that is copied from another image.  In the end the image's program runs as a
+cluster of one node, as its user, in a network of its own, until the image's health check succeeds."""
 import json
 import os
 import re
 import shlex
 import shutil
+import string
 import subprocess
 import sys
 import time
 from typing import Any, Dict, List
 
-ENV = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive"}
+ENV = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive",
+       "HOME": "/root"}
 IGNORED = (".git", ".local", "build", "jepsen-runs")  # deploy/Dockerfile.dockerignore
 # What Docker mounts, and what apt is told on this machine about its ways and clocks.
 ROOT = r"""
@@ -42,7 +44,7 @@ class Stage:
         self.name = name
         self.work = work
         self.root = f"{work}/{name}"
-        self.about: Dict[str, Any] = {"WORKDIR": "/", "USER": "0:0"}
+        self.about: Dict[str, Any] = {"WORKDIR": "/", "USER": "0:0", "ENV": ENV}
 
     def start(self, command: List[str], mounts: str = "", env: Dict[str, str] = ENV) -> "subprocess.Popen[Any]":
         """Mounts are gone when the command has ended."""
@@ -52,7 +54,7 @@ class Stage:
                                 env={**os.environ, "USERSPEC": self.about["USER"]})
 
     def run(self, command: List[str], mounts: str = "") -> None:
-        if self.start(command, mounts).wait() != 0:
+        if self.start(command, mounts, self.about["ENV"]).wait() != 0:
             raise SystemExit(f"this failed: {shlex.join(command)}")
 
 
@@ -60,11 +62,12 @@ def make_base(work: str) -> None:
     if os.path.exists(f"{work}/base/.complete"):
         return
     shutil.rmtree(f"{work}/base", ignore_errors=True)
-    sh("debootstrap", "--variant=minbase", "bookworm", f"{work}/base", "http://deb.debian.org/debian")
+    sh("debootstrap", "--variant=minbase", "trixie", f"{work}/base", "http://deb.debian.org/debian")
     with open(f"{work}/base/etc/apt/apt.conf.d/90here", "w", encoding="utf-8") as file:
         subprocess.run("apt-config dump | grep -E '^Acquire::(Check|http|https)'", shell=True, stdout=file, check=False)
     with open(f"{work}/base/etc/dpkg/dpkg.cfg.d/docker", "w", encoding="utf-8") as file:  # as in the slim images
         file.write("".join(f"path-exclude /usr/share/{name}/*\n" for name in ("doc", "man", "locale", "info")))
+    sh("cp", "-r", "/usr/local/share/ca-certificates", f"{work}/base/usr/local/share/")  # those of this machine's proxy
     with open(f"{work}/base/.complete", "w", encoding="utf-8"):
         pass
 
@@ -92,6 +95,12 @@ def play(sources: str, work: str) -> Stage:
             stages[stage.name] = stage
             shutil.rmtree(stage.root, ignore_errors=True)
             sh("cp", "-a", f"{work}/base", stage.root)
+        elif word == "ENV":
+            name, value = string.Template(rest).substitute(stage.about["ENV"]).split("=", 1)
+            stage.about["ENV"] = {**stage.about["ENV"], name: value}
+        elif word == "COPY" and rest.startswith("--from="):
+            _, program, to = shlex.split(rest)
+            shutil.copy(shutil.which(os.path.basename(program)) or sys.exit(f"{program} is not installed"), stage.root + to)
         elif word == "COPY":
             os.environ["TARGET"] = os.path.join(stage.root, stage.about["WORKDIR"].lstrip("/"))
             copy(stage, sources, shlex.split(rest))

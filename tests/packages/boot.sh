@@ -1,5 +1,5 @@
 #!/bin/sh
-# The unit under a real systemd: a small Debian 12 with the packages boots in an emulated machine, and boot_inside.sh
+# The unit under a real systemd: a small Debian with the packages boots in an emulated machine, and boot_inside.sh
 # starts, reloads, upgrades and stops the node there.
 # usage: boot.sh PACKAGES_DIR WORK_DIR       WORK_DIR/base is the bare system that root.sh has made
 set -eu

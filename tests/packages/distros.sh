@@ -1,5 +1,6 @@
 #!/bin/sh
 # Runs the commands of README.md on this working tree in bare Debian roots made by debootstrap.
+# deploy/toolchain.sh fills /opt/assent-toolchain on this machine, and each root has it mounted.
 # usage: distros.sh WORK_DIR       as root; the environment selects what runs:
 #   DISTROS   Debian releases (bookworm trixie)
 #   ACCOUNTS  root, and user, who has sudo (root user)
@@ -10,6 +11,7 @@
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 source=$(cd "$here/../.." && pwd)
+toolchain=/opt/assent-toolchain
 say() { printf '\n#### %s\n' "$*"; }
 die() {
     printf 'distros: %s\n' "$*" >&2
@@ -27,6 +29,7 @@ if [ "${1:-}" = --enter ]; then
     mount -t tmpfs -o mode=755 tmpfs "$root/run"
     mount --rbind /sys "$root/sys"
     mount --rbind /dev "$root/dev"
+    mount --mkdir --bind -o ro $toolchain "$root$toolchain"
     cd "$root"
     pivot_root . mnt # unlike chroot, it leaves user namespaces usable
     umount --lazy /mnt
@@ -36,11 +39,13 @@ fi
 
 [ $# = 1 ] || die 'usage: distros.sh WORK_DIR'
 [ "$(id -u)" = 0 ] || die 'debootstrap and mounts need root: sudo make test-distros'
+command -v micromamba >/dev/null || die 'micromamba is missing: see "Toolchain" in docs/how-to/install.md'
 for tool in debootstrap unshare rsync git; do
     command -v $tool >/dev/null || die "$tool is missing: run deploy/setup.sh package"
 done
 mkdir -p "$1"
 work=$(cd "$1" && pwd)
+[ -x $toolchain/bin/python3 ] || "$source/deploy/toolchain.sh" $toolchain >/dev/null
 
 enter() {
     unshare --mount --propagation private --pid --fork --kill-child "$here/distros.sh" --enter "$root" \
@@ -69,7 +74,7 @@ create_root() {
     apt-config dump | grep -E '^Acquire::(Check|http|https)' >"$root/etc/apt/apt.conf.d/90host" || true
     for file in /etc/pip.conf /etc/npmrc; do [ ! -f $file ] || cp $file "$root/etc/"; done
     [ ! -d /usr/local/share/ca-certificates ] || cp -r /usr/local/share/ca-certificates "$root/usr/local/share/"
-    if command -v micromamba >/dev/null; then cp "$(command -v micromamba)" "$root/usr/local/bin/"; fi
+    cp "$(command -v micromamba)" "$root/usr/local/bin/"
     if [ "$account" != root ]; then
         enter useradd --create-home --shell /bin/bash "$account"
         echo "$account ALL=(ALL) NOPASSWD: ALL" >"$root/etc/sudoers.d/$account"
@@ -100,7 +105,8 @@ for distro in ${DISTROS:-bookworm trixie}; do
         copy_source
         verdict=passed
         enter runuser --login "$account" -c 'exec "$@"' -- sh env LANG=C.UTF-8 "PORT=${PORT:-}" "RUN=${RUN:-}" \
-            "STEPS=${STEPS-up transfer test}" assent/tests/packages/distros_inside.sh </dev/null ||
+            "STEPS=${STEPS-up transfer test}" PIP_CERT=/etc/ssl/certs/ca-certificates.crt \
+            assent/tests/packages/distros_inside.sh $toolchain </dev/null ||
             { verdict=FAILED; failed=yes; }
         results="$results$distro as $account: $verdict\n"
     done

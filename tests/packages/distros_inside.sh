@@ -1,5 +1,6 @@
 #!/bin/sh
 # The steps of distros.sh inside a root, run by the account under test.
+# usage: distros_inside.sh TOOLCHAIN_DIR
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -14,6 +15,9 @@ check_no_services() {
     ) 2>/dev/null
     [ -z "$left" ] || { echo "wrong: the installation left behind: $left" >&2; exit 1; }
 }
+
+make up 2>&1 | grep 'needs GCC 16' || { echo 'wrong: make up does not name the missing compiler' >&2; exit 1; }
+PATH=$1/bin:$PATH
 
 rm -rf .local
 for step in $STEPS; do

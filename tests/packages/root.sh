@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs, upgrades, removes and purges the packages in a clean Debian 12, and runs the node there as its unit would.
+# Installs, upgrades, removes and purges the packages in a clean root of this machine's Debian release, whose libraries
+# they were built with, and runs the node there as its unit would.
 # usage: root.sh PACKAGES_DIR WORK_DIR [OLDER_DIR]
 # OLDER_DIR holds the packages to upgrade from; without it they are the same ones with a lower version.
 # As root, with mounts and, for the node, a network of its own.  WORK_DIR/base, the bare system, is kept between runs.
@@ -17,6 +18,7 @@ mkdir -p "$2"
 work=$(cd "$2" && pwd)
 older=${3:+$(cd "$3" && pwd)}
 root=$work/root
+release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 node=
 trap '[ -z "$node" ] || kill -9 "$node" 2>/dev/null || true' EXIT
 say() { printf '\n== %s\n' "$*"; }
@@ -34,10 +36,10 @@ say 'lintian'
 lintian --suppress-tags initial-upload-closes-no-bugs,package-has-long-file-name --fail-on error,warning "$packages"/*.deb
 
 if [ ! -e "$work/base/.complete" ]; then
-    say 'a bare Debian 12'
+    say "a bare Debian $release"
     rm -rf "$work/base"
-    mirror=$(apt-cache policy | sed -n 's,^ *[0-9]* \(http[^ ]*\) bookworm/main .*,\1,p' | head -n 1)
-    debootstrap --variant=minbase bookworm "$work/base" "${mirror:-http://deb.debian.org/debian}" >"$work/debootstrap.log" ||
+    mirror=$(apt-cache policy | sed -n "s,^ *[0-9]* \(http[^ ]*\) $release/main .*,\1,p" | head -n 1)
+    debootstrap --variant=minbase "$release" "$work/base" "${mirror:-http://deb.debian.org/debian}" >"$work/debootstrap.log" ||
         { tail -n 20 "$work/debootstrap.log"; exit 1; }
     # What apt is told here about ways and clocks holds there.
     apt-config dump | grep -E '^Acquire::(Check|http|https)' >"$work/base/etc/apt/apt.conf.d/90here" || true
@@ -164,11 +166,19 @@ for part in older newer; do
 done
 systemd-analyze security --offline=yes --no-pager --threshold=20 "$root/lib/systemd/system/assentd.service" | tail -n 1
 
-say 'every package can be installed, with what Debian 12 has'
+say 'every package can be installed, with what Debian has'
 apt install '/new/*.deb'
 in_root sh -c 'for file in /usr/bin/assent* /usr/lib/*/libassent*.so; do ldd $file; done' | grep 'not found' &&
     die 'a library is missing'
 in_root assent-demo --help >/dev/null
+
+say 'nothing depends on the toolchain'
+objdump -p "$root"/usr/bin/assent* "$root"/usr/lib/*/libassent*.so.*.* >"$work/dynamic"
+grep -E '^ *(RPATH|RUNPATH)' "$work/dynamic" && die 'a program or library has a run path'
+glibc=$(objdump -p "$root/usr/bin/assentd" | sed -n 's/.* GLIBC_\([0-9.]*\)$/\1/p' | sort -V | tail -n 1)
+echo "assentd needs glibc $glibc"
+# The headers of later releases select newer symbols, such as C23's strtol().
+[ "$release" != bookworm ] || [ "$glibc" = 2.34 ] || die 'assentd must need only glibc 2.34'
 
 say 'remove, and install again: data and configuration are there'
 apt remove assentd

@@ -7,8 +7,11 @@ setup=$1/deploy/setup.sh
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 cd "$out"
-unset ASSENT_SETUP
+unset ASSENT_SETUP CC
+export GCC=16 CMAKE=4.10.0
 mock() { printf '#!/bin/sh\n%s\n' "$2" >"$1" && chmod +x "$1"; }
+mock cc 'echo "#define __GNUC__ $GCC"'
+mock cmake '[ -n "$CMAKE" ] && echo "cmake version $CMAKE"'
 mock id 'echo 1000'
 mock sudo 'echo "$*" >>privileged'
 mock dpkg-query 'case " $MISSING " in *" $4 "*) exit 1 ;; esac; echo "installed 0.22.1-1"'
@@ -35,3 +38,9 @@ check libraft-dev 0.22.1-1+b1 'Inst libraft-dev (0.22.1-1+b1)' 0 'apt will insta
 for version in 0.15.0-1 0.22.0-1 0.22.1+git20250101-1; do
     check libraft-dev $version '' 0 'nothing to install' ''
 done
+
+GCC=12 CMAKE=3.25.1
+check libpq-dev 1-1 'Inst libpq-dev (1-1)' 1 'needs GCC 16 (found: 12), CMake 4.4 (found: 3.25.1)' ''
+GCC=17 CMAKE=''
+check libpq-dev 1-1 'Inst libpq-dev (1-1)' 1 'needs CMake 4.4 (found: none)' ''
+[ ! -s privileged ] || { echo 'wrong: sudo ran without a toolchain' && cat privileged && exit 1; }
