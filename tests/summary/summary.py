@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Print the last lines of a test run: every skip with its reason, the failed tests, and the totals.
+"""Print the last lines of a test run: the slowest tests, the time of each label, every skip with its reason,
+the failed tests, and the totals.
 
 usage: summary.py RESULTS.xml...        files written by `ctest --output-junit`
 
@@ -17,6 +18,7 @@ from typing import Iterator, NamedTuple
 from xml.etree import ElementTree
 
 ALLOWED = Path(__file__).with_name("allowed-skips.txt")
+SLOWEST_COUNT = 20
 NO_REASON = "no reason was given"
 CASE_MARK = re.compile(r"\[ +(RUN|OK|FAILED|SKIPPED) +\] (\w+)$")
 REASON = re.compile(r"\b(SKIPPED|NOT APPLICABLE): (.+)")
@@ -26,6 +28,12 @@ class Skip(NamedTuple):
     test: str
     case: str  # empty unless the skip is inside a cmocka case
     reason: str
+
+
+class Duration(NamedTuple):
+    seconds: float
+    test: str
+    labels: list[str]
 
 
 def find_skips(test: str, output: str) -> Iterator[Skip]:
@@ -61,6 +69,27 @@ def read_results(path: str) -> tuple[list[str], list[str], list[Skip]]:
     return passed, failed, skips
 
 
+def read_durations(path: str) -> Iterator[Duration]:
+    """Name each test with its build, because two builds may run it."""
+    for element in ElementTree.parse(path).iter("testcase"):
+        labels = element.find("properties/property[@name='cmake_labels']")
+        yield Duration(float(element.attrib["time"]), f"{element.attrib['name']} ({Path(path).parent.name})",
+                       ["(none)"] if labels is None else labels.attrib["value"].split(";"))
+
+
+def print_durations(durations: list[Duration]) -> None:
+    by_label: defaultdict[str, float] = defaultdict(float)
+    print("\nSlowest tests:")
+    for rank, duration in enumerate(sorted(durations, reverse=True)):
+        if rank < SLOWEST_COUNT:
+            print(f"{duration.seconds:8.1f} s  {duration.test}")
+        for label in duration.labels:
+            by_label[label] += duration.seconds
+    print("\nTime by label (tests overlap, and count for each of their labels):")
+    for label in sorted(by_label, key=lambda label: -by_label[label]):
+        print(f"{by_label[label]:8.1f} s  {label}")
+
+
 def is_allowed(skip: Skip) -> bool:
     rows = (line.split(": ", 1) for line in ALLOWED.read_text().splitlines() if line and not line.startswith("#"))
     return any(skip.test == test and skip.reason.startswith(reason) for test, reason in rows)
@@ -85,14 +114,18 @@ def print_skips(title: str, skips: list[Skip]) -> None:
 
 def main(paths: list[str]) -> int:
     passed, failed, skips = [], [], []
+    durations: list[Duration] = []
     for path in paths:
         try:
             results = read_results(path)
+            durations += read_durations(path)
         except (OSError, ElementTree.ParseError) as error:
             results = [], [f"{path} (no results: {error})"], []
         passed += results[0]
         failed += results[1] if any(results) else [f"{path} (no tests ran)"]
         skips += results[2]
+    if durations:
+        print_durations(durations)
     refused = [skip for skip in skips if os.environ.get("CI") == "true" and not is_allowed(skip)]
     print_skips("Skipped:", [skip for skip in skips if skip not in refused])
     print_skips("Skipped, which is a failure with CI=true (tests/summary/allowed-skips.txt):", refused)

@@ -13,14 +13,20 @@ HERE = Path(__file__).resolve().parent
 CASES = sys.argv.pop(1)
 
 
-def summarize(tests, ci):
-    """Return the exit status and the summary, with its white space collapsed."""
+def run_summary(tests, ci):
+    """Return the exit status and the paragraphs of the summary."""
     with tempfile.TemporaryDirectory() as build:
         Path(build, "CTestTestfile.cmake").write_text(tests)
         subprocess.run([HERE / "run.sh", build], capture_output=True, check=False)
         done = subprocess.run([HERE / "summary.py", f"{build}/results.xml"], env={**os.environ, "CI": ci},
                               stdout=subprocess.PIPE, text=True, check=False)
-    return done.returncode, " ".join(done.stdout.split())
+    return done.returncode, done.stdout.strip().split("\n\n")
+
+
+def summarize(tests, ci):
+    """Return the exit status and the summary without its durations, with its white space collapsed."""
+    status, paragraphs = run_summary(tests, ci)
+    return status, " ".join(word for text in paragraphs if not text.startswith(("Slowest", "Time")) for word in text.split())
 
 
 def shell_test(script, properties="SKIP_RETURN_CODE 77", name="t"):
@@ -51,8 +57,22 @@ class Summary(unittest.TestCase):
             self.assertEqual(result[0], status)
             self.assertIn(f"{given} {name}", result[1])
 
-    def test_a_clean_run_prints_only_the_totals(self):
+    def test_a_clean_run_has_only_totals(self):
         self.assertEqual(summarize(shell_test("true"), "true"), (0, "1 passed, 0 failed, 0 skipped"))
+
+    def test_ctest_reports_the_labels(self):
+        _, paragraphs = run_summary(shell_test("true", 'LABELS "a;b"') + shell_test("true", name="u"), "")
+        self.assertCountEqual([line.split()[-1] for line in paragraphs[1].splitlines()[1:]], ["a", "b", "(none)"])
+
+    def test_the_slowest_tests_come_first_and_labels_add_up(self):
+        cases = "".join(f'<testcase name="t{i}" time="{i}" status="run"><properties><property name="cmake_labels" '
+                        f'value="all;{"odd" if i % 2 else "even"}"/></properties></testcase>' for i in range(25))
+        with tempfile.TemporaryDirectory() as build:
+            Path(build, "results.xml").write_text(f"<testsuite>{cases}</testsuite>")
+            text = subprocess.check_output([HERE / "summary.py", f"{build}/results.xml"], text=True)
+        slowest, labels, _ = ([line.split()[:3] for line in part.splitlines()[1:]] for part in text.strip().split("\n\n"))
+        self.assertEqual(slowest, [[f"{i}.0", "s", f"t{i}"] for i in range(24, 4, -1)])
+        self.assertEqual(labels, [["300.0", "s", "all"], ["156.0", "s", "even"], ["144.0", "s", "odd"]])
 
     def test_failures_and_missing_programs_fail(self):
         for tests in (shell_test("exit 1"), "add_test(t /nonexistent/program)"):
