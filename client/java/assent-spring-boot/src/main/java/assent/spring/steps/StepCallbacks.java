@@ -2,6 +2,8 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.spring.internal.jpa.Overwrites;
+import assent.spring.internal.proxies.Execution;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.List;
 import org.springframework.transaction.TransactionDefinition;

@@ -3,6 +3,9 @@ package assent.spring.steps;
 import assent.client.internal.Warnings;
 import assent.client.internal.global.Engine;
 import assent.spring.internal.BootClasses;
+import assent.spring.internal.jpa.StaleEntities;
+import assent.spring.internal.proxies.NewCalls;
+import assent.spring.internal.proxies.SelfCalls;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -178,7 +181,8 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
 
     private BoundStep register(StepMethod method, Object bean, String beanName) {
         requireSingleton(beanName);
-        String caller = SelfCalls.findCaller(method);
+        String caller = SelfCalls.findCaller(method.type, method.method,
+                Stream.of(method.confirm, method.cancel).filter(Objects::nonNull).map(StepMethod.Callback::method).toList());
         method.require(caller == null, caller + ", which bypasses Spring's proxy, so nothing would compensate it. Move the "
                 + "step to another bean");
         method.require(bean instanceof Advised || !Modifier.isFinal(method.type.getModifiers()),

@@ -9,6 +9,8 @@ import assent.client.internal.global.Engine;
 import assent.client.internal.global.StepTransactions;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.jpa.StepEntities;
+import assent.spring.internal.proxies.Execution;
+import assent.spring.internal.proxies.PlainCalls;
 import assent.spring.web.ErrorResponses;
 import assent.spring.web.SpringInternals;
 import com.fasterxml.jackson.databind.node.ObjectNode;
@@ -16,6 +18,7 @@ import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.regex.Pattern;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -31,6 +34,9 @@ final class StepRunner implements SmartInitializingSingleton {
     static final System.Logger LOG = System.getLogger("assent.spring");
     static final String PATH = "/assent/steps/";
     private static final String EXECUTION = Execution.class.getName();
+    private static final PlainCalls PLAIN_CALLS = new PlainCalls(StepMethod::findAnnotated, StepScope.class);
+    /** The classes whose exceptions quote no business data. */
+    private static final Pattern OWN_CLASS = Pattern.compile("assent\\.spring\\.(steps|internal\\.(jpa|proxies))\\..*");
     private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
 
     final Engine engine;
@@ -60,7 +66,7 @@ final class StepRunner implements SmartInitializingSingleton {
         this.databases = new StepDatabases(engine);
         this.scope = new StepScope(engine, transactions, databases, engine.isXa() ? settings.findManager() : null);
         this.json = new StepJson(settings.listModules());
-        engine.setCallerCheck(PlainCalls::explain);
+        engine.setCallerCheck(PLAIN_CALLS::explain);
         if (engine instanceof LocalEngine local) {
             local.watchManagers(settings.beans, callerRows);
         }
@@ -164,7 +170,7 @@ final class StepRunner implements SmartInitializingSingleton {
         }
         StackTraceElement[] frames = error.getStackTrace();
         boolean isOwn = error instanceof ErrorResult || error.getCause() == null && frames.length > 0
-                && frames[0].getClassName().startsWith(StepRunner.class.getPackageName() + ".");
+                && OWN_CLASS.matcher(frames[0].getClassName()).matches();
         return isOwn ? ": " + error.getMessage() : " with " + error.getClass().getSimpleName();
     }
 

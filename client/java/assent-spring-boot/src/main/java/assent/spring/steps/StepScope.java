@@ -15,6 +15,7 @@ import assent.spring.internal.Mappers;
 import assent.spring.internal.jpa.EntityManagers;
 import assent.spring.internal.jpa.StepEntities;
 import assent.spring.internal.pools.SparePools;
+import assent.spring.internal.proxies.PlainCalls;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;

@@ -1,4 +1,4 @@
-package assent.spring.steps;
+package assent.spring.internal.proxies;
 
 import java.io.IOException;
 import java.io.InputStream;
@@ -28,7 +28,7 @@ import org.springframework.util.ClassUtils;
  * Finds code that creates an object with steps which does not become a bean, and therefore has no proxy. It reads what the
  * application's beans can reach: the classes that they create, and the static methods that they call. Unit tests are not reached.
  */
-final class NewCalls {
+public final class NewCalls {
     private static final String BEAN = Type.getDescriptor(Bean.class);
     private static final String CONSTRUCTOR = "<init>";
     private static final String INITIALIZER = "<clinit>";
@@ -50,14 +50,14 @@ final class NewCalls {
     private record Visit(Body body, Class<?> product) {
     }
 
-    NewCalls(ClassLoader loader, Collection<String> packages, Predicate<Class<?>> hasSteps) {
+    public NewCalls(ClassLoader loader, Collection<String> packages, Predicate<Class<?>> hasSteps) {
         this.loader = loader;
         this.prefixes = packages.stream().map(name -> name.replace('.', '/') + "/").toList();
         this.hasSteps = hasSteps;
     }
 
     /** Throws if code that these classes can reach makes such an object. */
-    void check(Collection<Class<?>> beanTypes) {
+    public void check(Collection<Class<?>> beanTypes) {
         beanTypes.forEach(this::addClass);
         for (Visit visit = pending.poll(); visit != null; visit = pending.poll()) {
             for (Target target : visit.body.targets) {

@@ -1,4 +1,4 @@
-package assent.spring.steps;
+package assent.spring.internal.proxies;
 
 import assent.client.internal.global.Engine;
 import java.lang.reflect.Method;
@@ -10,14 +10,14 @@ import org.aopalliance.intercept.MethodInvocation;
  * One call of a step or callback, as seen next to the method. The guard row says that the method has run once with the stored
  * arguments, so no aspect between the two may skip it, repeat it, change them or hide its exception.
  */
-final class Execution implements MethodInterceptor {
+public final class Execution implements MethodInterceptor {
     private final Engine engine;
     private final Method method;
     private final Object[] arguments;
     private int count;
     private boolean hasOtherArguments;
 
-    Execution(Engine engine, Method method, Object[] arguments) {
+    public Execution(Engine engine, Method method, Object[] arguments) {
         this.engine = engine;
         this.method = method;
         this.arguments = arguments.clone();
@@ -36,7 +36,7 @@ final class Execution implements MethodInterceptor {
     }
 
     /** Call it after the aspects have returned. */
-    void verify() {
+    public void verify() {
         if (count != 1 || hasOtherArguments) {
             throw new IllegalStateException("an aspect, such as a cache, has " + (count == 0 ? "skipped " : count > 1
                     ? "repeated " : "changed the arguments of ") + method.getName() + "(), so a compensation would not match its "

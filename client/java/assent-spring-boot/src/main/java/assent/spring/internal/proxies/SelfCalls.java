@@ -1,4 +1,4 @@
-package assent.spring.steps;
+package assent.spring.internal.proxies;
 
 import java.io.IOException;
 import java.io.InputStream;
@@ -10,9 +10,7 @@ import java.util.BitSet;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Objects;
 import java.util.Set;
-import java.util.stream.Stream;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.asm.ClassReader;
 import org.springframework.asm.ClassVisitor;
@@ -30,7 +28,7 @@ import org.springframework.util.ReflectionUtils;
  * correct, so it follows the operand stack to see the receiver. It covers lambdas, method references and inner classes.
  * It also finds a {@code this} that is passed on or stored as a type which has the step, through which any code could call it.
  */
-final class SelfCalls extends ClassVisitor {
+public final class SelfCalls extends ClassVisitor {
     /** The internal names of the bean's class and its supertypes. */
     private final Set<String> owners = new HashSet<>();
     /** The name and descriptor of the step and of what it overrides. */
@@ -48,13 +46,10 @@ final class SelfCalls extends ClassVisitor {
         super(SpringAsmInfo.ASM_VERSION);
     }
 
-    /** Returns which method does what, or null. */
-    static String findCaller(StepMethod declared) {
-        Class<?> type = declared.type;
-        Method step = declared.method;
+    /** Returns which method of {@code type}, other than the step's callbacks, does what, or null. */
+    public static String findCaller(Class<?> type, Method step, List<Method> callbacks) {
         SelfCalls scan = new SelfCalls();
-        Stream.of(declared.confirm, declared.cancel).filter(Objects::nonNull)
-                .forEach(each -> scan.callbacks.add(each.method().getName() + Type.getMethodDescriptor(each.method())));
+        callbacks.forEach(each -> scan.callbacks.add(each.getName() + Type.getMethodDescriptor(each)));
         Set<Class<?>> hierarchy = new LinkedHashSet<>();
         collectHierarchy(type, hierarchy);
         Set<Class<?>> scanned = new LinkedHashSet<>(hierarchy);

@@ -1,11 +1,13 @@
-package assent.spring.steps;
+package assent.spring.internal.proxies;
 
 import java.lang.StackWalker.StackFrame;
+import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.springframework.asm.Type;
@@ -15,33 +17,37 @@ import org.springframework.util.ClassUtils;
  * Finds the method of a step on the stack that was not called as a step, because its object has no proxy. The check runs at each
  * statement, transaction, request and further step, so it does not matter how that object was created.
  */
-final class PlainCalls {
+public final class PlainCalls {
     private static final StackWalker WALKER = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
     private static final ScopedValue<Boolean> SKIPPED = ScopedValue.newInstance();
-    /** The names and descriptors of the steps of a class. */
-    private static final ClassValue<Set<String>> STEPS = new ClassValue<>() {
-        @Override
-        protected Set<String> computeValue(Class<?> type) {
-            return Proxy.isProxyClass(type) || ClassUtils.getUserClass(type) != type ? Set.of()
-                    : StepMethod.findAnnotated(type).stream().map(method -> method.getName() + Type.getMethodDescriptor(method))
-                            .collect(Collectors.toSet());
-        }
-    };
-
     /** It finds only the classes, which is faster. */
     private static final StackWalker CLASS_WALKER = StackWalker.getInstance(
             Set.of(StackWalker.Option.RETAIN_CLASS_REFERENCE, StackWalker.Option.DROP_METHOD_INFO));
 
-    private PlainCalls() {
+    /** The names and descriptors of the steps of a class. */
+    private final ClassValue<Set<String>> signatures;
+    private final Class<?> scope;
+
+    /** {@code findSteps} returns the steps of a class. {@code scope} begins the transactions of steps and callbacks. */
+    public PlainCalls(Function<Class<?>, Set<Method>> findSteps, Class<?> scope) {
+        this.scope = scope;
+        this.signatures = new ClassValue<>() {
+            @Override
+            protected Set<String> computeValue(Class<?> type) {
+                return Proxy.isProxyClass(type) || ClassUtils.getUserClass(type) != type ? Set.of()
+                        : findSteps.apply(type).stream().map(method -> method.getName() + Type.getMethodDescriptor(method))
+                                .collect(Collectors.toSet());
+            }
+        };
     }
 
     /** For the library's own work below a callback, where no code of the application is on the stack. */
-    static <T> T skip(Supplier<T> work) {
+    public static <T> T skip(Supplier<T> work) {
         return ScopedValue.where(SKIPPED, true).call(work::get);
     }
 
     /** Null if there is none. */
-    static String explain() {
+    public String explain() {
         if (SKIPPED.isBound()) {
             return null;
         }
@@ -54,20 +60,20 @@ final class PlainCalls {
     }
 
     /** Usually no frame has a class with steps, or only that of the step which an {@link Execution} has called. */
-    private static boolean mayHavePlainCall(Iterator<Class<?>> stack) {
+    private boolean mayHavePlainCall(Iterator<Class<?>> stack) {
         int count = 0;
         while (stack.hasNext()) {
             Class<?> type = stack.next();
-            if (type == Execution.class || type == StepScope.class) {
+            if (type == Execution.class || type == scope) {
                 return count > (type == Execution.class ? 1 : 0);
             }
-            count += STEPS.get(type).isEmpty() ? 0 : 1;
+            count += signatures.get(type).isEmpty() ? 0 : 1;
         }
         return count > 0;
     }
 
     /** The frames below the innermost step were checked when it was called. */
-    private static StackFrame findPlainCall(Iterator<StackFrame> frames) {
+    private StackFrame findPlainCall(Iterator<StackFrame> frames) {
         List<StackFrame> found = new ArrayList<>();
         while (frames.hasNext()) {
             StackFrame frame = frames.next();
@@ -77,10 +83,10 @@ final class PlainCalls {
                 found.removeIf(each -> each.getMethodName().equals(step.getMethodName())
                         && each.getDeclaringClass().isAssignableFrom(step.getDeclaringClass()));
             }
-            if (type == Execution.class || type == StepScope.class) {
+            if (type == Execution.class || type == scope) {
                 break;
             }
-            Set<String> steps = STEPS.get(type);
+            Set<String> steps = signatures.get(type);
             if (!steps.isEmpty() && steps.contains(frame.getMethodName() + frame.getDescriptor())) {
                 found.add(frame);
             }

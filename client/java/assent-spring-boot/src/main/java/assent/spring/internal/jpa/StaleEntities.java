@@ -1,9 +1,7 @@
-package assent.spring.steps;
+package assent.spring.internal.jpa;
 
 import assent.client.AssentException;
 import assent.client.internal.global.Engine;
-import assent.spring.internal.jpa.StepEntities;
-import assent.spring.internal.jpa.StoredRows;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -22,7 +20,7 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
  * therefore compared with what the caller has loaded. The same comparison finds the {@link Overwrites} of callbacks.
  * This class is loaded only if Hibernate is present.
  */
-final class StaleEntities {
+public final class StaleEntities {
     private final Engine engine;
     private final StoredRows rows = new StoredRows();
 
@@ -33,7 +31,7 @@ final class StaleEntities {
         this.engine = engine;
     }
 
-    static void install(Engine engine, ListableBeanFactory beans) {
+    public static void install(Engine engine, ListableBeanFactory beans) {
         StaleEntities check = new StaleEntities(engine);
         for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
             StoredRows.findListeners(factory).ifPresent(events -> {
