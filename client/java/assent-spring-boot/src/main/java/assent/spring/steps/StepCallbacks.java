@@ -91,7 +91,7 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
             }
             CurrentStep.CURRENT.set(current);
             Execution execution = new Execution(runner.engine, callback.method(), arguments);
-            Runnable checkEntities = runner.watchEntities(method, arguments);
+            Runnable checkEntities = runner.entities.watchArguments(method.name, arguments);
             Object returned = step.invoke(callback, arguments, execution);
             if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
                 throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);

@@ -7,8 +7,7 @@ import assent.client.Guard;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.StepTransactions;
-import assent.spring.internal.BootClasses;
-import assent.spring.internal.jpa.StepEntities;
+import assent.spring.internal.jpa.EntityChecks;
 import assent.spring.internal.proxies.Execution;
 import assent.spring.internal.proxies.PlainCalls;
 import assent.spring.web.ErrorResponses;
@@ -42,6 +41,7 @@ final class StepRunner implements SmartInitializingSingleton {
     final Engine engine;
     final StepTransactions transactions;
     final StepDatabases databases;
+    final EntityChecks entities;
     final StepScope scope;
     final CallerRows callerRows;
     final StepJson json;
@@ -64,7 +64,8 @@ final class StepRunner implements SmartInitializingSingleton {
         this.transactions = new StepTransactions(engine, settings.keys());
         this.callerRows = new CallerRows(this);
         this.databases = new StepDatabases(engine);
-        this.scope = new StepScope(engine, transactions, databases, engine.isXa() ? settings.findManager() : null);
+        this.entities = EntityChecks.create(engine, settings.beans);
+        this.scope = new StepScope(engine, transactions, databases, entities, engine.isXa() ? settings.findManager() : null);
         this.json = new StepJson(settings.listModules());
         engine.setCallerCheck(PLAIN_CALLS::explain);
         if (engine instanceof LocalEngine local) {
@@ -113,17 +114,12 @@ final class StepRunner implements SmartInitializingSingleton {
             if (attempt == null) {
                 return runAlone(step, call);
             }
-            ObjectNode payload = json.encodeArguments(method, call.getArguments(), argument -> {
-                if (BootClasses.HAS_JPA) {
-                    StepEntities.refuseManaged(method.name, argument);
-                }
-            });
+            ObjectNode payload = json.encodeArguments(method, call.getArguments(),
+                    argument -> entities.refuseManaged(method.name, argument));
             describeCall(step, attempt, payload);
             String registered = step.mayBeRouted() ? null : register(method, attempt, payload);
             Object result = runRegistered(step, call, attempt, payload, registered);
-            if (BootClasses.HAS_JPA) {
-                StepEntities.watchResult(method.name, result, settings.beans, engine);
-            }
+            entities.watchResult(method.name, result);
             attempt.succeed();
             return result;
         } catch (Throwable e) {
@@ -180,11 +176,6 @@ final class StepRunner implements SmartInitializingSingleton {
                 : new Execution(engine, call.getMethod(), call.getArguments()).invoke(call);
     }
 
-    /** The result throws if the work since this call has changed an entity among the arguments in vain. */
-    Runnable watchEntities(StepMethod method, Object[] arguments) {
-        return BootClasses.HAS_JPA ? StepEntities.watchChanges(method.name, arguments, settings.beans) : () -> { };
-    }
-
     /** Within a callback, or within another step without a transaction, it is part of that one's work. */
     private Object runAlone(BoundStep step, MethodInvocation call) throws Throwable {
         if (step.method.requiresTransaction) {
@@ -200,7 +191,7 @@ final class StepRunner implements SmartInitializingSingleton {
         CurrentStep.CURRENT.set(new CurrentStep(id, false));
         Execution execution = new Execution(engine, method.method, call.getArguments());
         ((ProxyMethodInvocation) call).setUserAttribute(EXECUTION, execution);
-        Runnable checkEntities = watchEntities(method, call.getArguments());
+        Runnable checkEntities = entities.watchArguments(method.name, call.getArguments());
         boolean wasMarked = SpringInternals.isMethodMarked();
         Object result = call.proceed();
         if (!wasMarked && SpringInternals.isMethodMarked() // without @Transactional, it finds the status of a caller

@@ -10,17 +10,12 @@ import assent.client.internal.global.BaseTransaction;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.StepTransactions;
 import assent.client.internal.jdbc.ServerWrites;
-import assent.spring.internal.BootClasses;
 import assent.spring.internal.Mappers;
-import assent.spring.internal.jpa.EntityManagers;
-import assent.spring.internal.jpa.StepEntities;
+import assent.spring.internal.jpa.EntityChecks;
 import assent.spring.internal.pools.SparePools;
 import assent.spring.internal.proxies.PlainCalls;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
-import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import org.springframework.dao.DataAccessException;
@@ -33,7 +28,6 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionException;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** The local transactions in which steps and their callbacks commit with their guard rows. */
 final class StepScope {
@@ -45,6 +39,7 @@ final class StepScope {
     private final PlatformTransactionManager jtaManager;
     private final LocalEngine local;
     private final StepDatabases databases;
+    private final EntityChecks entities;
 
     /** This is the first step in a tenant's schema. It has been neither registered nor run. */
     private static final class MissingTable extends CannotGetJdbcConnectionException {
@@ -53,9 +48,11 @@ final class StepScope {
         }
     }
 
-    StepScope(Engine engine, StepTransactions transactions, StepDatabases databases, PlatformTransactionManager jtaManager) {
+    StepScope(Engine engine, StepTransactions transactions, StepDatabases databases, EntityChecks entities,
+            PlatformTransactionManager jtaManager) {
         this.engine = engine;
         this.databases = databases;
+        this.entities = entities;
         this.transactions = transactions;
         this.jtaManager = jtaManager;
         this.local = engine instanceof LocalEngine own ? own : null;
@@ -80,19 +77,12 @@ final class StepScope {
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        if (attempt != null && BootClasses.HAS_JPA) {
-            StepEntities.CALLER_SESSIONS.addAll(EntityManagers.listSessions());
-        }
-        StepEntities.Returned returned = attempt != null && BootClasses.HAS_JPA ? StepEntities.Returned.find(engine) : null;
-        // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
-        Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
         WaitingMessages.Running waiting = WaitingMessages.swapCall(null);
         int level = SparePools.selectLevel(databases.findSpareLevel());
-        try {
+        try (EntityChecks.Separation separation = entities.separate(attempt != null)) {
             TransactionStatus status = isCallback ? PlainCalls.skip(() -> manager.getTransaction(definition))
                     : manager.getTransaction(definition);
-            List<Runnable> copies = new ArrayList<>();
             Object result;
             try {
                 if (local != null) {
@@ -100,9 +90,7 @@ final class StepScope {
                 }
                 SparePools.selectLevel(level);
                 transactions.enter(attempt);
-                if (returned != null) {
-                    engine.putResource(StepEntities.Returned.class, new StepEntities.Returned(new HashMap<>(), returned, copies));
-                }
+                separation.enterTransaction();
                 result = work.run();
             } catch (Throwable e) {
                 rollBack(manager, status, e);
@@ -118,13 +106,12 @@ final class StepScope {
                         + "callbacks. Do their work by hand, and send such work through the outbox", e);
             }
             Mappers.clearCaches();
-            copies.forEach(Runnable::run);
+            separation.updateResults();
             return result;
         } finally {
             CurrentStep.CURRENT.set(enclosing);
             SparePools.selectLevel(level);
             WaitingMessages.swapCall(waiting);
-            views.forEach(TransactionSynchronizationManager::bindResource);
         }
     }
 
