@@ -48,6 +48,7 @@ add_library(assent_databases STATIC
     databases/rows.c
     databases/run.c
     databases/script.c)
+target_link_libraries(assent_databases PRIVATE PkgConfig::OPENSSL)
 target_link_libraries(assent_databases PUBLIC assent_statemachine assent_json PkgConfig::LIBUV
                       PRIVATE assent_at PkgConfig::JANSSON PkgConfig::NETTLE Threads::Threads)
 

@@ -8,6 +8,7 @@
  * somebody else.  So after each call the watch is dropped if it is for another socket, before
  * the loop can watch the new one. */
 #include <libpq-fe.h>
+#include <openssl/ssl.h>
 
 #include <assert.h>
 #include <stdio.h>
@@ -153,6 +154,14 @@ static void watch_drop(struct postgresql *pg)
     pg->watch = NULL;
 }
 
+/* libpq reads only what fits its buffer.  The rest of a TLS record stays in OpenSSL, and the socket does not
+ * become readable for it. */
+static bool has_decrypted_input(const struct postgresql *pg)
+{
+    const SSL *tls = PQsslStruct(pg->handle, "OpenSSL");
+    return tls != NULL && SSL_pending(tls) > 0;
+}
+
 static void on_ready(uv_poll_t *poll, int status, int events);
 
 /* Wait for the socket.  False: there is none, or no memory. */
@@ -265,6 +274,8 @@ static void read_probe(struct postgresql *pg)
 
 static void connect_go_on(struct postgresql *pg, PostgresPollingStatusType status)
 {
+    while (status == PGRES_POLLING_READING && has_decrypted_input(pg))
+        status = PQconnectPoll(pg->handle);
     if (status == PGRES_POLLING_OK) {
         pg->connecting = false;
         pg->probing = true;
@@ -475,13 +486,21 @@ static bool piped_take(struct postgresql *pg, PGresult *result)
 
 /* ---- running ---- */
 
-/* Take what has arrived.  After the loss of the connection PQisBusy() may say yes for ever,
- * and PQgetResult() does not block. */
+/* True: PQgetResult() does not block.  After the loss of the connection PQisBusy() may say yes for ever. */
+static bool read_next_result(struct postgresql *pg)
+{
+    while (PQstatus(pg->handle) != CONNECTION_BAD && PQisBusy(pg->handle))
+        if (!has_decrypted_input(pg) || PQconsumeInput(pg->handle) != 1)
+            return PQstatus(pg->handle) == CONNECTION_BAD;
+    return true;
+}
+
+/* Take what has arrived. */
 static void run_go_on(struct postgresql *pg)
 {
     int unsent = PQflush(pg->handle);
     (void)PQconsumeInput(pg->handle);
-    while (PQstatus(pg->handle) == CONNECTION_BAD || !PQisBusy(pg->handle)) {
+    while (read_next_result(pg)) {
         PGresult *result = PQgetResult(pg->handle);
         bool goes_on = pg->piped ? piped_take(pg, result) : result != NULL && result_take(pg, result);
         PQclear(result);

@@ -1,4 +1,5 @@
-"""A password goes to another machine only over verified TLS, unless the registration says otherwise.
+"""A password goes to another machine only over verified TLS, unless the registration says otherwise.  Large TLS
+records stall nothing.
 
     python3 database_logins.py BUILD
 
@@ -14,6 +15,8 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 from databases import MySql, Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from processes import until  # noqa: E402
+from tls_proxy import TlsProxy  # noqa: E402
 
 REMOTE = "192.0.2.1"
 SIOCSIFADDR = 0x8916
@@ -76,6 +79,18 @@ def check_logins(cluster, server):
     print(f"[ok] {kind}", flush=True)
 
 
+def check_large_records(cluster, server):
+    """The last record of such a response does not fit into libpq's buffer, which still has a part of a row."""
+    with TlsProxy(server.port, cluster.folder / "trusted.pem", cluster.folder / "trusted-key.pem") as proxy:
+        cluster.call("PUT", "/resource/proxied", server.resource | {"address": proxy.address, "tls": "require"})
+        cluster.call("POST", "/resource/proxied/outbox/create", {})
+        for size in range(4000, 4600, 100):
+            server.execute(f"insert into assent_outbox (url, payload) select 'void:', repeat('7', {size}) from generate_series(1, 7)")
+            cluster.call("POST", "/resource/proxied/outbox/notify", {})
+            until(lambda: server.execute("select count(*) from assent_outbox") == "0", f"rows of {size} bytes are read")
+    print("[ok] large records", flush=True)
+
+
 def main():
     isolate_network()
     add_remote_address()
@@ -88,6 +103,8 @@ def main():
         for server in Postgres(), MySql():
             with server:
                 check_logins(cluster, server)
+                if server.resource["kind"] == "postgresql":
+                    check_large_records(cluster, server)
 
 
 if __name__ == "__main__":
