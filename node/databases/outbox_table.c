@@ -55,14 +55,20 @@
 #define COUNTED(statement)                                                                                   \
     "{pg:with changed as (|}" statement "{pg: returning 1) select count(*) from changed|; select "           \
     "row_count()}"
-#define CLAIM(name, ignore, conflict)                                                                        \
+#define CLAIM(name, ignore, conflict, condition)                                                             \
     "insert " ignore " into " OWNERS " (namespace, table_name, resource, location, xid_prefix, "             \
     "cluster, restored_us, owner) select {ns}, " name ", '', '', '', {cluster}, 0, '' "                      \
     "from (select 1) one where not exists (select 1 from {table} where false) " conflict "; "                \
     "update " OWNERS " set resource = {resource}, "                                                          \
     "location = coalesce({0}, location), xid_prefix = {prefix}, owner = {owner}, cluster = {cluster}, "      \
-    "restored_us = {restored}" OWN_ROW " and ({#1} or " MAY_CLAIM "); "                                      \
+    "restored_us = {restored}" OWN_ROW " and ({#1} or " MAY_CLAIM ")" condition "; "                         \
     "select case when owner = {owner} then 1 end, table_name from " OWNERS OWN_ROW
+/* A sender that has begun without the cluster holds a shared lock on the row, so a claim that would change
+ * nothing must not update it. */
+#define MARIADB_CHECK_CLAIM                                                                                  \
+    "set @assent_is_claimed = exists (select 1 from " OWNERS OWN_ROW " and resource = {resource} and "       \
+    "location = coalesce({0}, location) and xid_prefix = {prefix} and owner = {owner} and "                  \
+    "cluster = {cluster} and restored_us = {restored}); "
 /* It waits for the transactions that have used the table.  So may `condition`, after the first SET. */
 #define MARIADB_ALTER_IF(condition, change)                                                                  \
     "set lock_wait_timeout = 2, innodb_lock_wait_timeout = 2; set @assent_change = if(" condition ", "       \
@@ -124,11 +130,11 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     /* clang-format off */
     [OUTBOX_CLAIM] = {
         "do $do$ begin " LOCK_DEFINITIONS REPAIR_TABLE PROTECT_TABLES "end $do$; "
-        CLAIM(QUALIFIED, "", "on conflict do nothing"),
+        CLAIM(QUALIFIED, "", "on conflict do nothing", ""),
         MARIADB_ALTER_IF(MARIADB_IS_RETIRED, "drop {check} " MARIADB_REFUSAL)
         MARIADB_RESTORE_INDEX("next_row", MARIADB_NEXT_ROW)
         MARIADB_RESTORE_INDEX("held_key", MARIADB_HELD_KEY)
-        CLAIM("'{table}'", "ignore", "")},
+        MARIADB_CHECK_CLAIM CLAIM("'{table}'", "ignore", "", " and @assent_is_claimed = 0")},
     [OUTBOX_RELEASE] = {
         "set local synchronous_commit = on; do $do$ begin " LOCK_DEFINITIONS
         "if exists (" MAY_DRAIN(NAMED_ROW) ") and " IS_EMPTY " then lock table {table} in share mode; "

@@ -291,7 +291,7 @@ SHAPE(prune_age, "GuardRowAge", UINT("olderThanMs"));
 SHAPE(service_probed, "ServiceProbed", TEXT("service"), TEXT("error"));
 SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"),
       TEXT("identity"));
-SHAPE(outbox_table, "OutboxTable", TEXT("resource"), TEXT("table"), TEXT("xidPrefix"));
+SHAPE(outbox_table, "OutboxTable", TEXT("resource"), TEXT("table"), TEXT("xidPrefix"), TEXT("location"));
 SHAPE(outbox_removed, "OutboxRemoved", TEXT("resource"));
 SHAPE(outbox_notified, "OutboxNotified", TEXT("resource"), TEXT("xidPrefix"));
 SHAPE(outbox_backlog, "OutboxBacklog", TEXT("resource"), TEXT("namespace"), TEXT("table"), UINT("ready"),

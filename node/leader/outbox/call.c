@@ -137,9 +137,10 @@ static void on_claimed(void *data, const struct databases_answer *answer)
         return;
     }
     wake_table(c);
-    open_table_result(&w, c, 2);
+    open_table_result(&w, c, 3);
     codec_pair_cstr(&w, "table", outbox_get_text(answer, 0, 1));
     codec_pair_cstr(&w, "xidPrefix", c->table.stored.xid_prefix);
+    codec_pair_cstr(&w, "location", c->found.location);
     finish_call(c, ASSENT_OK, &w, NULL);
 }
 

@@ -617,6 +617,14 @@ def claim(w: World) -> None:
     until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "it is claimed")
 
 
+def check_locked_owner(w: World) -> None:
+    """A library's first send during an outage reads the owner's row with a lock."""
+    if w.is_postgresql:
+        return
+    with w.hold("do (select xid_prefix from assent_outboxes where namespace = '' lock in share mode);"):
+        assert w.create()["location"] == w.database.execute("select location from assent_outboxes where namespace = ''")
+
+
 def check_row_security(w: World) -> None:
     """A forced policy hides the rows from the table's owner."""
     if not w.is_postgresql:
@@ -801,7 +809,7 @@ CHECKS = [check_content, check_trace, check_sagas,
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
-          check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers, check_encodings,
+          check_locked_owner, check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers, check_encodings,
           check_claim_after_removal, check_old_snapshot, check_other_clusters]
 
 
