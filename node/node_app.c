@@ -28,6 +28,7 @@
 #include "node/telemetry/utilization.h"
 #include "statemachine/archive.h"
 #include "statemachine/disk_space.h"
+#include "statemachine/outbox.h"
 
 /* With less room left, a failed write is told as what it most likely is. */
 #define FULL_BYTES (1024ull * 1024)
@@ -496,13 +497,16 @@ static void list_statements(void *data, struct assent_bytes resource, sm_stateme
     node_sm_leave(node);
 }
 
-static bool is_archive_resource(void *data, struct assent_bytes resource)
+static bool has_outbox_or_archive(void *data, struct assent_bytes resource)
 {
     struct node *node = data;
     struct sm_archive archive;
+    struct sm_outbox outbox = {};
     if (!node_sm_enter(node))
         return false;
-    const bool found = sm_archive_load(node->sm, &archive) && bytes_equal(archive.resource, resource);
+    bool found = sm_archive_load(node->sm, &archive) && bytes_equal(archive.resource, resource);
+    while (!found && sm_outbox_next(node->sm, &outbox))
+        found = bytes_equal(bytes_of(outbox.resource), resource);
     node_sm_leave(node);
     return found;
 }
@@ -525,5 +529,5 @@ struct databases_config node_app_databases(struct node *node)
                                      .load_binding = binder_load,
                                      .bind = binder_report,
                                      .has_branches = binder_has_branches,
-                                     .is_archive = is_archive_resource};
+                                     .has_outbox_or_archive = has_outbox_or_archive};
 }

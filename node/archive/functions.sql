@@ -18,6 +18,7 @@ language plpgsql as $$
 declare
     needed record;
     name text;
+    reader regrole;
 begin
     for needed in
         select date_trunc('week', timestamp 'epoch' + c * interval '1 microsecond') as week
@@ -32,6 +33,13 @@ begin
             execute format('alter table %I attach partition %I for values from (%L) to (%L)', parent, name,
                            to_char(needed.week, 'YYYY-MM-DD "00:00+00"'),
                            to_char(needed.week + interval '7 days', 'YYYY-MM-DD "00:00+00"'));
+            -- pg_dump reads each partition directly.
+            for reader in
+                select grantee from pg_class, aclexplode(relacl)
+                where oid = parent::regclass and privilege_type = 'SELECT' and grantee <> 0
+            loop
+                execute format('grant select on %I to %s', name, reader);
+            end loop;
         end if;
         insert into partitions as p values (needed.week, now())
         on conflict (week) do update set newest_at = excluded.newest_at where p.newest_at < excluded.newest_at;

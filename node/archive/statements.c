@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "node/databases/owner_access.h"
+
 /* A write that takes longer may still commit; the next one then finds its records there. */
 #define TIMEOUT_MS     15000
 #define CALL_BYTES_MAX 512
@@ -12,6 +14,9 @@ static const uint8_t install_sql[] = {
 #embed "schema.sql" suffix(, )
 #embed "functions.sql"
 };
+static const char grant_reads_sql[] = OWNER_ACCESS_GRANT(
+    "n.nspname = current_setting('assent.schema') and c.relname ~ "
+    "'^(meta|streams|gaps|partitions|keys|(transactions|branches|events|audit)(_[0-9]{8})?)$'");
 
 static struct assent_bytes get_bytes(const struct text *text)
 {
@@ -30,7 +35,7 @@ static struct databases_request *run_text(struct databases *db, const struct sm_
 struct databases_request *archive_install_schema(struct databases *db, const struct sm_archive *archive,
                                                  bool may_create, databases_cb cb, void *data)
 {
-    char buffer[CALL_BYTES_MAX + sizeof install_sql];
+    char buffer[CALL_BYTES_MAX + sizeof install_sql + sizeof grant_reads_sql];
     struct text sql = TEXT_IN(buffer);
     const int size = (int)archive->schema.size;
     const char *schema = (const char *)archive->schema.base;
@@ -40,6 +45,7 @@ struct databases_request *archive_install_schema(struct databases *db, const str
                 "', true), set_config('assent.written', '%d', true);\n",
                 size, schema, size, schema, (int64_t)archive->owner, !may_create);
     text_put(&sql, (const char *)install_sql, sizeof install_sql);
+    text_cstr(&sql, grant_reads_sql);
     return run_text(db, archive, &sql, NULL, 0, cb, data);
 }
 

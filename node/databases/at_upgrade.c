@@ -167,9 +167,22 @@ void at_upgrade_run(struct databases_request *r, at_upgrade_cb cb)
 
 /* ---- as a request of its own ---- */
 
+static void on_reads_granted(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE)
+        task_end(r, SM_OUTCOME_SUCCESS);
+    else
+        task_fail(r, a);
+}
+
 static void on_upgraded(struct databases_request *r, enum at_upgrade_result result)
 {
-    task_end(r, result == AT_UPGRADE_FAILED ? SM_OUTCOME_ERROR : SM_OUTCOME_SUCCESS);
+    if (result == AT_UPGRADE_FAILED)
+        task_end(r, SM_OUTCOME_ERROR);
+    else if (get_texts(r)->grant_reads != NULL)
+        run_statement(r, get_texts(r)->grant_reads, on_reads_granted);
+    else
+        task_end(r, SM_OUTCOME_SUCCESS);
 }
 
 static void begin_upgrade(struct databases_request *r, const struct conn_answer *a)

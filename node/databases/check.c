@@ -26,7 +26,8 @@ static const char postgresql_warnings[] =
     "(current_setting('full_page_writes') = 'off', "
     "'full_page_writes is off: a power failure can corrupt the database'), "
     "(current_setting('max_prepared_transactions') = '0', "
-    "'two-phase commit is switched off: the archive can use this database, but XA branches cannot'), "
+    "'two-phase commit is switched off: an outbox or the archive can use this database, but XA branches "
+    "cannot'), "
     "(nullif(current_setting('max_prepared_transactions')::int, 0) - "
     "(select count(*) from pg_prepared_xacts) < 16, "
     "'fewer than 16 of max_prepared_transactions are free: concurrent transactions wait for each other'), "
@@ -304,6 +305,9 @@ static void on_settings_read(struct databases_request *r, const struct conn_answ
     for (uint32_t i = 0; a->class == CONN_DONE && i < a->rows->n; i++)
         add_line(r, rows_text(a->rows, i, 0));
     warn_of_wrong_kind(r);
+    if (r->hides_branches)
+        add_line(
+            r, "the account lacks XA_RECOVER_ADMIN: an outbox can use this database, but XA branches cannot");
     if (r->slot->identified && r->slot->found.identity[0] == 0)
         add_line(r, "the account cannot create or read the table " DATABASES_IDENTITY_TABLE
                     ": assent may not recognize this database after a move or an upgrade");
@@ -382,23 +386,42 @@ static void probe_guard_table(struct databases_request *r)
 
 /* ---- the server ---- */
 
-static bool is_archive(const struct databases_request *r)
+static void find_xa_statement(void *data, const struct sm_statement *s)
+{
+    *(bool *)data |= !s->at;
+}
+
+/* Applications do not announce their XA branches, so only a database with another purpose can do without. */
+static bool needs_two_phase_commit(const struct databases_request *r)
 {
     const struct databases_config *config = &r->db->config;
-    return config->is_archive != NULL && config->is_archive(config->data, bytes_of(r->pool->name));
+    const struct assent_bytes resource = bytes_of(r->pool->name);
+    bool is_needed =
+        config->has_outbox_or_archive == NULL || !config->has_outbox_or_archive(config->data, resource);
+    if (!is_needed && config->statements != NULL)
+        config->statements(config->data, resource, find_xa_statement, &is_needed);
+    return is_needed;
 }
 
 static void on_tested(struct databases_request *r, const struct conn_answer *a)
 {
+    if (a->class == CONN_FAULT && r->slot->kind == DIALECT_MYSQL && !r->hides_branches &&
+        !needs_two_phase_commit(r)) {
+        r->hides_branches = true;
+        run_text(r, "select version(), 0", on_tested);
+        return;
+    }
     if (a->class != CONN_DONE) {
         task_fail(r, a);
         return;
     }
     const bool prepares = strcmp(rows_text(a->rows, 0, 1), "0") != 0;
-    if (!prepares && !is_archive(r)) {
-        task_say(r,
-                 "two-phase commit is switched off: set max_prepared_transactions to the number of branches "
-                 "that are open at a time (for example 200) and restart PostgreSQL");
+    if (!prepares && is_postgresql(r) && needs_two_phase_commit(r)) {
+        task_say(
+            r,
+            "two-phase commit is switched off: set max_prepared_transactions to the number of branches "
+            "that are open at a time (for example 200) and restart PostgreSQL. If the database is only for "
+            "an outbox or the archive, set that up first");
         task_end(r, SM_OUTCOME_FAILURE);
     } else if (r->slot->conn->read_only) {
         bool standby = strcmp(rows_text(a->rows, 0, 2), "1") == 0;

@@ -104,8 +104,8 @@ struct databases_config {
     /* Report a database that differs from the binding.  False: it is another one, and branches are open. */
     bool (*bind)(void *data, struct assent_bytes resource, uint64_t revision, const struct sm_binding *found);
     bool (*has_branches)(void *data, struct assent_bytes resource); /* sm_resource_has_branches() */
-    /* Does the archive write there?  Then databases_test() does not require two-phase commit.  May be NULL. */
-    bool (*is_archive)(void *data, struct assent_bytes resource);
+    /* If so, databases_test() requires two-phase commit only for business types.  May be NULL. */
+    bool (*has_outbox_or_archive)(void *data, struct assent_bytes resource);
     bool (*is_isolated)(void *data); /* then every request fails; may be NULL */
 };
 

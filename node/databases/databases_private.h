@@ -191,6 +191,7 @@ struct databases_request {
     bool created_identity;
     bool fresh;             /* wants a new connection, for its login */
     bool accepts_read_only; /* runs on a read-only server too, if there is no other */
+    bool hides_branches;    /* check.c: MySQL does not list prepared branches for the account */
     bool dirty;             /* the session has to be reset before somebody else uses it */
     bool asked;             /* a statement was answered on this connection */
     bool several;           /* a list of statements runs */

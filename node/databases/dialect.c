@@ -10,6 +10,7 @@
 #include "assent/guard.h"
 #include "common/guard_sql.h"
 #include "common/mariadb_detach.h"
+#include "node/databases/owner_access.h"
 
 const struct dialect dialects[DIALECT_NR] = {
     [DIALECT_POSTGRESQL] = {"postgresql", &conn_postgresql, "libpq-dev"},
@@ -52,9 +53,10 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
 /* Not behind a pooler: it would undo the client's encoding and the pooler's own settings, for all clients. */
 #define POSTGRESQL_RESET "; set session authorization default; reset all"
 #define POSTGRESQL_TABLE GUARD_SQL_POSTGRESQL_CREATE("{table}")
+#define POSTGRESQL_SHARE_TABLE OWNER_ACCESS_GRANT("c.oid = to_regclass('{table}')")
 #define POSTGRESQL_CREATE                                                                                    \
     "begin; set local lock_timeout = {wait_ms}; select pg_advisory_xact_lock(hashtext('assent "              \
-    "guard')); " POSTGRESQL_TABLE "; commit"
+    "guard')); " POSTGRESQL_TABLE "; " POSTGRESQL_SHARE_TABLE "; commit"
 
 /* Administrators may write to a read-only server, which a former primary is.  This gives them an error too,
  * without a round trip; maria_error.c knows it. */

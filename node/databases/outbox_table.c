@@ -10,6 +10,7 @@
 #include "common/codec/bytes.h"
 #include "node/databases/databases_private.h"
 #include "node/databases/outbox_schema.h"
+#include "node/databases/owner_access.h"
 
 #define TIMEOUT_MS        10000u
 #define LOOKUP_TIMEOUT_MS 3000u /* below what an HTTP request may take */
@@ -117,7 +118,7 @@
 
 /* The second text is for MariaDB and MySQL, where it differs. */
 static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
-    [OUTBOX_CREATE] = {POSTGRESQL_CREATE, MARIADB_CREATE},
+    [OUTBOX_CREATE] = {POSTGRESQL_CREATE "; " OWNER_ACCESS_GRANT_ALL, MARIADB_CREATE},
     [OUTBOX_PROBE] = {"select 1 from {table} where false; select case when cluster = {cluster} then 1 end "
                       "from " OWNERS OWN_ROW " and not " MAY_CLAIM},
     [OUTBOX_EXISTS] = {"select 1 where to_regclass('{table}') is not null",
@@ -129,7 +130,7 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
                         "order by position limit {#0}"},
     /* clang-format off */
     [OUTBOX_CLAIM] = {
-        "do $do$ begin " LOCK_DEFINITIONS REPAIR_TABLE PROTECT_TABLES "end $do$; "
+        "do $do$ begin " LOCK_DEFINITIONS REPAIR_TABLE PROTECT_TABLES "end $do$; " OWNER_ACCESS_GRANT_ALL "; "
         CLAIM(QUALIFIED, "", "on conflict do nothing", ""),
         MARIADB_ALTER_IF(MARIADB_IS_RETIRED, "drop {check} " MARIADB_REFUSAL)
         MARIADB_RESTORE_INDEX("next_row", MARIADB_NEXT_ROW)

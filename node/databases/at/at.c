@@ -6,6 +6,7 @@
 
 #include "assent/guard.h"
 #include "at_install.h"
+#include "node/databases/owner_access.h"
 
 #define INSTALL(list) .install = (list), .install_count = sizeof(list) / sizeof *(list)
 
@@ -30,6 +31,7 @@ static const char mariadb_tables[] =
 
 static const struct at_sql postgresql = {
     INSTALL(at_install_postgresql),
+    .grant_reads = OWNER_ACCESS_GRANT_ALL,
     .present = "select 1 from assent_at.enrolled limit 1",
     .installed = "select 1 from pg_catalog.pg_proc where pronamespace = to_regnamespace('assent_at') "
                  "and obj_description(to_regclass('assent_at.release'), 'pg_class') = '" AT_DIGEST_postgresql

@@ -36,6 +36,7 @@ struct at_sql {
      * at any time.  ZA004: a newer version has been installed. */
     const char *const *install;
     uint32_t install_count;
+    const char *grant_reads; /* follows the installation (owner_access.h); NULL: nothing is needed */
     /* (): a row, if all of them have run and nobody has changed anything since.  On MariaDB they wait for the
      * open transactions of all enrolled tables, and others wait behind them, so who need not run them should
      * not. */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
@@ -242,7 +243,7 @@ static void on_installed(void *data, const struct databases_answer *answer)
     struct resource_call *call = data;
     struct databases_answer late = *answer;
     char said[DATABASES_ERROR_BYTES_MAX + 96];
-    uint32_t done = call->skipped + answer->done, all = call->at->install_count;
+    uint32_t all = call->at->install_count, done = MIN(call->skipped + answer->done, all);
     left_forget(call->node);
     if (answer->outcome == SM_OUTCOME_ERROR && !answer->unreachable && (done < all || answer->done > 0)) {
         left_keep(call, done);
@@ -365,7 +366,7 @@ static int start_at(struct resource_call *call, struct node *node, uint32_t from
                     databases_cb done)
 {
     struct assent_bytes table = bytes_of(call->table);
-    struct assent_bytes *texts = calloc(call->at->install_count + 1, sizeof *texts);
+    struct assent_bytes *texts = calloc(call->at->install_count + 2, sizeof *texts);
     uint32_t n = 0;
     if (texts == NULL)
         return ASSENT_NOMEM;
@@ -373,6 +374,8 @@ static int start_at(struct resource_call *call, struct node *node, uint32_t from
         if (i >= from || strncmp(call->at->install[i], "set ", 4) == 0)
             texts[n++] = bytes_of(call->at->install[i]);
     call->skipped = call->at->install_count - n;
+    if (n > 0 && call->at->grant_reads != NULL)
+        texts[n++] = bytes_of(call->at->grant_reads);
     texts[n++] = bytes_of(last);
     call->request = databases_run(node->databases, bytes_of(call->name), texts, n, &table, table.size > 0,
                                   ROWS_MAX, TIMEOUT_MS, done, call);

@@ -7,7 +7,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from databases import MySql, Postgres  # noqa: E402
+from databases import POSTGRESQL, MySql, Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import until  # noqa: E402
 
@@ -270,6 +270,50 @@ def the_archive_needs_no_prepared_transactions(cluster, pg):
     expect_refusal(cluster, "POST", "/resource/pg/test", {}, "two-phase commit is switched off")
 
 
+def an_outbox_needs_no_prepared_transactions(cluster, pg):
+    """After the case before, the server has none."""
+    pg.execute("create database mail")
+    cluster.call("PUT", "/resource/mail", pg.resource | {"database": "mail"})
+    expect_refusal(cluster, "POST", "/resource/mail/test", {}, "set that up first")
+    cluster.call("POST", "/resource/mail/outbox/create", {})
+    assert "an outbox or the archive can use" in str(cluster.call("POST", "/resource/mail/test", {})["warnings"])
+    define(cluster, "mail", ("mail", "select 1"))
+    expect_refusal(cluster, "POST", "/resource/mail/test", {}, "two-phase commit is switched off")
+
+
+def the_owner_can_dump_its_database(cluster, pg):
+    """The resource's account creates its tables in a schema of its own, which the owner may not use at first."""
+    def dump():
+        return pg.run_program(f"{POSTGRESQL}/pg_dump", *pg.login("keeper"), "kept")
+
+    pg.execute("create role keeper login; create role guest login; create role stranger login;"
+               "create database kept owner keeper; grant create on database kept to guest")
+    pg.execute("create schema guest", "kept", "guest")
+    pg.execute(f"{ACCOUNTS}; alter table account owner to guest; grant select on account to keeper", "kept")
+    cluster.call("PUT", "/resource/kept", pg.resource | {"database": "kept", "user": "guest"})
+    cluster.call("POST", "/resource/kept/outbox/create", {})
+    assert "COPY guest.assent_outbox " in dump()
+    cluster.call("POST", "/resource/kept/outbox", {})
+    assert "COPY guest.assent_branch " in dump()
+    until(lambda: cluster.ctl("at", "enrol", "kept", "account").returncode == 0, "the table is enrolled")
+    assert "COPY assent_at.undo " in dump()
+    cluster.ctl("archive", "disable", "--by", "ann", "--reason", "test", check=True)
+    cluster.call("PUT", "/archive", {"resource": "kept"})
+    until(lambda: pg.execute("select count(*) from pg_class where relispartition", "kept") != "0", "the archive has a partition")
+    assert "COPY assent_archive.audit_2" in dump()
+
+    pg.execute("revoke all on all tables in schema guest, assent_at from pg_database_owner;"  # as release 0.6 left them
+               "revoke all on all sequences in schema guest, assent_at from pg_database_owner;"
+               "create table private (n int)", "kept", "guest")
+    cluster.kill_leader()
+    cluster.start()
+    until(lambda: pg.execute("select has_table_privilege('keeper', 'assent_at.undo', 'select')", "kept") == "t", "it is repaired")
+    assert pg.execute("select has_table_privilege('keeper', 'guest.private', 'select'), "
+                      "has_table_privilege('stranger', 'guest.assent_outbox', 'select')", "kept") == "f|f"
+    pg.execute("drop table private", "kept", "guest")
+    assert "COPY public.account " in dump()
+
+
 def hazards_of_mariadb_are_named(cluster, my):
     expect_warnings(cluster, "my", my, [
         ("set sql_mode = ''; create procedure lax() select 1", "such as lax, were created without a strict sql_mode"),
@@ -314,7 +358,8 @@ def main():
                      first_branches_leave_prepared_transactions_for_the_second, merged_at_branches_are_checked_as_one,
                      a_scan_identifies_only_a_database_with_branches, hazards_of_postgresql_are_named,
                      a_client_cannot_vouch_for_replication, hazards_of_a_missing_standby_are_named,
-                     the_archive_needs_no_prepared_transactions):
+                     the_archive_needs_no_prepared_transactions, an_outbox_needs_no_prepared_transactions,
+                     the_owner_can_dump_its_database):
             test(cluster, pg)
             print(f"[ok] {test.__name__}", flush=True)
 

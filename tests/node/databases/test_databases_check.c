@@ -30,8 +30,18 @@ static bool find_owner(void *data, struct assent_bytes name, struct sm_resource 
     return true;
 }
 
+static bool has_outbox, has_business_types = true;
+
+static bool find_outbox(void *data, struct assent_bytes resource)
+{
+    (void)data, (void)resource;
+    return has_outbox;
+}
+
 static void list_statements(void *data, struct assent_bytes resource, sm_statement_cb cb, void *cb_data)
 {
+    if (!has_business_types)
+        return;
     const char *const rows[][2] = {
         {"read", "select * from account where id = :id"},
         {"debit", "update account set balance = balance - :amount where id = :id"},
@@ -200,11 +210,29 @@ static void a_server_of_another_kind_is_named(void **state)
     expect_line(world_mysql ? "with kind=mysql" : "with kind=mariadb", true);
 }
 
+static void mysql_needs_no_xa_privilege_for_an_outbox(void **state)
+{
+    (void)state;
+    if (!world_mysql)
+        return;
+    world_exec("revoke xa_recover_admin on *.* from clerk");
+    has_outbox = true;
+    assert_non_null(strstr(test_resource()->error, "grant xa_recover_admin")); /* for the business types */
+    has_business_types = false;
+    pass_test();
+    expect_line("an outbox can use this database, but XA branches cannot", true);
+    has_outbox = false;
+    assert_non_null(strstr(test_resource()->error, "grant xa_recover_admin"));
+    world_exec("grant xa_recover_admin on *.* to clerk");
+}
+
 static int open_world(void **state)
 {
     (void)state;
-    const struct databases_config config = {
-        .loop = &world_loop, .resource = find_resource, .statements = list_statements};
+    const struct databases_config config = {.loop = &world_loop,
+                                            .resource = find_resource,
+                                            .statements = list_statements,
+                                            .has_outbox_or_archive = find_outbox};
     world_open(TEST_KIND);
     world_exec("%s", PG("create role clerk login", "create user clerk identified by 'secret'"));
     if (world_mysql)
@@ -230,6 +258,7 @@ int main(void)
         cmocka_unit_test(statements_of_the_catalogue_are_checked_but_not_run),
         cmocka_unit_test(procedures_that_commit_and_tables_without_triggers_are_named),
         cmocka_unit_test(unsafe_settings_are_named),
+        cmocka_unit_test(mysql_needs_no_xa_privilege_for_an_outbox),
         cmocka_unit_test(a_server_of_another_kind_is_named),
     };
     return cmocka_run_group_tests(tests, open_world, close_world);
