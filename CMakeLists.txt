@@ -28,6 +28,11 @@ foreach(program assentd assentctl assent-demo)
     target_link_libraries(${program} PRIVATE assent_commit) # for --version
 endforeach()
 
+assent_skip_optimization(client/ctl client/demo jepsen/harness jepsen/nemesis jepsen/workloads)
+if(ASSENT_SANITIZE STREQUAL "thread") # few tests of threads run this code
+    assent_skip_optimization(node statemachine)
+endif()
+
 # All that `cmake --install` copies: cmake --build build --target product
 add_custom_target(product DEPENDS assentd assentctl assent-demo assent assent_archive)
 get_property(guard_libraries GLOBAL PROPERTY ASSENT_GUARD_LIBRARIES)

@@ -116,20 +116,43 @@ check: build-dev ## run the unit and state machine tests (under two minutes once
 	$(call say,"running the unit tests")
 	@status=0; $(call run_tests,dev) -L '^unit$$' || status=1; $(call summarize,dev); exit $$status
 
-# The tests of threads run beside the others, because alone they leave a core idle.
+# run_with_threads(SELECTION): the tests of threads run beside the others, because alone they leave a core idle.
+define run_with_threads
+@$(MAKE) --no-print-directory build-thread
+$(call say,"running the tests")
+@status=0; $(call run_tests,thread) -j $(JOBS) -L threads >build/thread/results.txt 2>&1 & \
+  trap 'kill $$!' INT; $(call run_tests,dev) $(1) || status=1; \
+  wait $$! || status=1; \
+  printf '\n== the tests of threads with the thread sanitizer\n'; cat build/thread/results.txt; \
+  $(call summarize,dev thread); exit $$status
+endef
+
 test: build-dev ## run the tests that need only a compiler, Python and database servers, with ASan and UBSan, and the threaded ones with TSan
-	@$(MAKE) --no-print-directory build-thread
-	$(call say,"running the tests")
-	@status=0; $(call run_tests,thread) -j $(JOBS) -L threads >build/thread/results.txt 2>&1 & \
-	  trap 'kill $$!' INT; $(call run_tests,dev) -LE integration || status=1; \
-	  wait $$! || status=1; \
-	  printf '\n== the tests of threads with the thread sanitizer\n'; cat build/thread/results.txt; \
-	  $(call summarize,dev thread); exit $$status
+	$(call run_with_threads,-LE '^(integration|slow)$$')
 
 test-integration: build-dev ## run the other tests: the Java and Python libraries, MySQL, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases
 	@deploy/setup.sh integration
 	$(call say,"running the integration tests")
-	@status=0; $(call run_tests,dev) -L integration || status=1; $(call summarize,dev); exit $$status
+	@status=0; $(call run_tests,dev) -L '^integration$$' -LE '^slow$$' || status=1; $(call summarize,dev); exit $$status
+
+# Both passes in one call of ctest, so that no core waits for the last test of the first.
+test-both: build-dev
+	@deploy/setup.sh integration
+	$(call run_with_threads,-LE '^slow$$')
+
+test-slow: build-dev
+	@deploy/setup.sh integration
+	$(call say,"running the tests of the tools")
+	@status=0; $(call run_tests,dev) -L '^slow$$' || status=1; $(call summarize,dev); exit $$status
+
+# The scripts of these targets need the Python packages of the tests.
+WITH_PYTHON := test-brokers figures bench/python bench/outbox bench/broker-sagas broker-sagas faults/outbox
+$(WITH_PYTHON): python-environment
+$(WITH_PYTHON): private export PATH := $(abspath $(RELEASE))/python/venv/bin:$(PATH)
+
+python-environment:
+	@deploy/setup.sh build guard test
+	@tests/python/environment.sh $(RELEASE)
 
 test-alerts: build
 	@deploy/setup.sh integration
@@ -174,8 +197,7 @@ bench/failover: build
 	@tests/bench/failover/run.py $(RELEASE)
 
 bench/python: programs
-	@tests/python/environment.sh $(RELEASE)
-	@$(RELEASE)/python/venv/bin/python tests/python/bench.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
+	@python3 tests/python/bench.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
 
 bench/java: programs
 	@tests/java/java.py $(RELEASE) build/java bench $(BENCH_SECONDS)
@@ -186,8 +208,7 @@ bench/outbox: build
 
 bench/broker-sagas: programs
 	@deploy/setup.sh integration
-	@tests/python/environment.sh $(RELEASE)
-	@$(RELEASE)/python/venv/bin/python tests/bench/broker_sagas.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
+	@python3 tests/bench/broker_sagas.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
 
 bench/move: build
 	@tests/bench/move.py $(RELEASE)
@@ -316,12 +337,14 @@ fuzz: setup
 reference: programs
 	@tests/docs/reference.py --write . $(RELEASE)
 
+LIST_NEW_C := tests/lint/new_files.py | grep '\.[ch]$$' | grep -vE '^tests/released/[0-9a-f]{7}/'
+
 format-check:
-	@find include common raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format --dry-run -Werror
-	@echo "every file is formatted"
+	@$(LIST_NEW_C) | xargs -r -d '\n' clang-format-22 --dry-run -Werror
+	@echo "every new file is formatted"
 
 format:
-	@find include common raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format -i
+	@$(LIST_NEW_C) | xargs -r -d '\n' clang-format-22 -i
 
 install: ## build and install programs, libraries, headers and manual pages (DESTDIR)
 	@deploy/setup.sh build guard

@@ -75,3 +75,11 @@ endif()
 function(assent_bypass_compiler_cache target)
     set_target_properties(${target} PROPERTIES C_COMPILER_LAUNCHER "")
 endfunction()
+
+# With sanitizers, -O1 compiles twice as slowly as -O0.  For the targets in these folders, tests do not win that back.
+function(assent_skip_optimization)
+    foreach(folder ${ARGN})
+        get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
+        set_property(TARGET ${targets} APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Debug>:-O0>)
+    endforeach()
+endfunction()

@@ -2,9 +2,9 @@ if(NOT CMOCKA_FOUND)
     message(FATAL_ERROR "the tests need cmocka: run 'make setup' (it installs deploy/packages.txt)")
 endif()
 
-# Debian's own Python has the modules that are Debian packages: selenium, pika, confluent_kafka, jsonschema.
-find_program(PYTHON3 python3 REQUIRED)
-find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
+# The one Python of the tests.  The fixture `python` creates it, with the packages of python/requirements.txt.
+set(PYTHON3 ${CMAKE_BINARY_DIR}/python/venv/bin/python)
+set(SYSTEM_PYTHON3 ${PYTHON3})
 
 add_custom_target(threads_tests) # what `make test-thread` builds
 
@@ -98,7 +98,25 @@ include(jepsen/museum.cmake)
 # A test that takes two jobs must start first: ctest gives each single job that becomes free to a smaller test.
 assent_test_cost(300 jepsen_closed jepsen_cleanup jepsen_museum)
 assent_test_cost(250 jepsen_decide_kill jepsen_tso_partition_pause jepsen_tso_refuse jepsen_self_check_refuses
-    jepsen_damage)
+    jepsen_damage jepsen_outbox_kafka jepsen_outbox_rabbitmq)
+assent_skip_optimization(bench)
 add_subdirectory(layers)
 add_subdirectory(lint)
 add_subdirectory(summary)
+
+# Every test that is not a C program of its own name waits for the Python environment.
+function(assent_require_python folder)
+    get_directory_property(names DIRECTORY ${folder} TESTS)
+    foreach(name ${names})
+        if(NOT TARGET ${name} AND NOT name STREQUAL "python_environment")
+            set_property(TEST ${name} DIRECTORY ${folder} APPEND PROPERTY FIXTURES_REQUIRED python)
+        endif()
+    endforeach()
+    get_directory_property(children DIRECTORY ${folder} SUBDIRECTORIES)
+    foreach(child ${children})
+        assent_require_python(${child})
+    endforeach()
+endfunction()
+assent_require_python(${CMAKE_CURRENT_SOURCE_DIR})
+# It runs alone.  Otherwise small tests would take all jobs meanwhile, and those that take two would start last.
+set_property(TEST python_environment DIRECTORY python PROPERTY RUN_SERIAL ON)

@@ -23,7 +23,7 @@ import time
 try:
     import z3
 except ImportError:
-    print("z3 is not installed (python3-z3): there is no cross-check", file=sys.stderr)
+    print("z3 is not installed (pip install z3-solver): there is no cross-check", file=sys.stderr)
     sys.exit(77)
 
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs `assent-bench brokers` with a private Kafka, and prints how many records that has stored.
 
     kafka.py BUILD [OPTION...]"""

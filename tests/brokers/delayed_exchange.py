@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Messages to an exchange of RabbitMQ's delayed message plugin, which Debian does not package.
 
     delayed_exchange.py BUILD FOLDER    FOLDER contains the plugin rabbitmq_delayed_message_exchange"""

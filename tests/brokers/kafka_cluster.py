@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Messages to three Kafka brokers that fail in turn, with client certificates and SCRAM.
 
     kafka_cluster.py BUILD"""

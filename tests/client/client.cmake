@@ -16,7 +16,7 @@ add_test(NAME client_install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${CM
     ${CMAKE_C_COMPILER} c++ "${install_flags}")
 set_tests_properties(client_install PROPERTIES TIMEOUT 120 LABELS packages)
 add_test(NAME clone_install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/clone.sh ${CMAKE_SOURCE_DIR} ${CMAKE_C_COMPILER} c++)
-set_tests_properties(clone_install PROPERTIES TIMEOUT 1800 COST 200 LABELS "packages;integration" PROCESSORS 2
+set_tests_properties(clone_install PROPERTIES TIMEOUT 1800 COST 200 LABELS "packages;slow" PROCESSORS 2
     SKIP_RETURN_CODE 77)
 add_library(ctl_run STATIC ctl_run.c)
 target_link_libraries(ctl_run PUBLIC PkgConfig::CMOCKA Threads::Threads)

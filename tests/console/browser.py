@@ -12,12 +12,8 @@ import subprocess
 import sys
 import time
 
-try:
-    from selenium import webdriver  # type: ignore
-    from selenium.webdriver.common.by import By  # type: ignore
-    from selenium.webdriver.common.keys import Keys  # type: ignore
-except ImportError:
-    webdriver = None  # type: ignore
+from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from isolation import isolate_network  # noqa: E402
@@ -26,7 +22,7 @@ import pages  # noqa: E402
 import reports  # noqa: E402
 from world import World  # noqa: E402
 
-NEEDED = "apt-get install chromium chromium-driver python3-selenium"
+NEEDED = "apt-get install chromium chromium-driver"
 
 
 def stuck_order(w: World, name: str) -> None:
@@ -340,7 +336,7 @@ TESTS = [
 
 
 def main() -> int:
-    if webdriver is None or not shutil.which("chromium") or not shutil.which("chromedriver"):
+    if not shutil.which("chromium") or not shutil.which("chromedriver"):
         print(f"SKIPPED: the console is not tried in a browser, which is missing: {NEEDED}")
         return 77
     isolate_network()

@@ -6,12 +6,9 @@ import shutil
 import sys
 from typing import Any, Callable, Iterator
 
-try:
-    from selenium import webdriver  # type: ignore
-    from selenium.webdriver.chrome.service import Service  # type: ignore
-    from selenium.webdriver.common.by import By  # type: ignore
-except ImportError:
-    webdriver = None  # type: ignore
+from selenium import webdriver
+from selenium.webdriver.chrome.service import Service
+from selenium.webdriver.common.by import By
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from nodes import Cluster  # noqa: E402

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Events to a real RabbitMQ: each comes once confirmed, in order, also when publisher, broker and leader die.
 
-    broker.py SOURCES BUILD         exit status 77: rabbitmq-server or python3-pika are not installed
+    broker.py SOURCES BUILD         exit status 77: rabbitmq-server is not installed
 """
 import json
 import os

@@ -1,8 +1,4 @@
 # The manual: what it names exists, and what it says to type does what it says.
-find_program(PYTHON3 python3)
-if(NOT PYTHON3)
-    message(FATAL_ERROR "the tests of the manual need python3: run 'make setup' (it installs deploy/packages.txt)")
-endif()
 
 add_test(NAME docs_citations COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/citations.py ${CMAKE_SOURCE_DIR})
 # A small folder with wrong names: the same program must see each of them.

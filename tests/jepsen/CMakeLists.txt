@@ -24,7 +24,7 @@ assent_test(test_jepsen_least test_least.c ${CMAKE_SOURCE_DIR}/jepsen/harness/le
 assent_test(test_jepsen_nemesis test_nemesis.c LIBS jepsen_plans LABEL jepsen)
 assent_test(test_jepsen_export test_export.c LIBS jepsen_reference LABEL jepsen)
 add_test(NAME jepsen_hist2 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hist2.sh $<TARGET_FILE:hist2>
-    ${CMAKE_SOURCE_DIR}/jepsen/tools/cross_check.py)
+    ${CMAKE_SOURCE_DIR}/jepsen/tools/cross_check.py ${PYTHON3})
 set_tests_properties(jepsen_hist2 PROPERTIES LABELS "jepsen;integration" TIMEOUT 240) # z3
 
 # The self-tests are tested: an engine with one line broken must fail them, and by the named sentence.

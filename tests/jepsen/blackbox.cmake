@@ -9,7 +9,7 @@ set_tests_properties(jepsen_decide_kill jepsen_tso_partition_pause jepsen_self_c
     LABELS jepsen TIMEOUT 240 PROCESSORS 2)
 set_tests_properties(jepsen_tso_partition_pause jepsen_self_check_refuses PROPERTIES SKIP_RETURN_CODE 77)
 # A fault that breaks nothing (one node, nobody to be cut off from) must not pass for one.
-set_tests_properties(jepsen_self_check_refuses PROPERTIES
+set_tests_properties(jepsen_self_check_refuses PROPERTIES LABELS "jepsen;slow"
     PASS_REGULAR_EXPRESSION "the self-check of partition failed: one node")
 
 # False signals that the leader's process has ended.
@@ -27,7 +27,7 @@ set_tests_properties(jepsen_closed PROPERTIES LABELS jepsen TIMEOUT 240 PROCESSO
 
 # A judge that ends early, however it ends, leaves nothing running or mounted.
 add_test(NAME jepsen_cleanup COMMAND ${CMAKE_CURRENT_LIST_DIR}/cleanup.sh $<TARGET_FILE:assent-jepsen> $<TARGET_FILE:assentd>)
-set_tests_properties(jepsen_cleanup PROPERTIES LABELS jepsen TIMEOUT 400 PROCESSORS 2 SKIP_RETURN_CODE 77)
+set_tests_properties(jepsen_cleanup PROPERTIES LABELS "jepsen;slow" TIMEOUT 400 PROCESSORS 2 SKIP_RETURN_CODE 77)
 
 # Flipped bits; `make faults PART=damage` runs 1,000.
 # With this seed, the second one hits a sequence on the leader of three nodes.

@@ -1,13 +1,8 @@
 #!/bin/bash
-# cross_check.sh TEST_ENGINES HIST2 CROSS_CHECK HISTORIES: z3 says what wgl says, of random small histories and of the
-# keys of real runs; and a wrong engine would be seen.
+# cross_check.sh TEST_ENGINES HIST2 CROSS_CHECK HISTORIES PYTHON: z3 says what wgl says, of random small histories and of
+# the keys of real runs; and a wrong engine would be seen.
 set -euo pipefail
-engines=$1 hist2=$2 cross=$3 histories=$4
-python=
-for candidate in python3 /usr/bin/python3; do
-    [ -n "$python" ] || ! "$candidate" -c 'import z3' 2>/dev/null || python=$candidate
-done
-[ -n "$python" ] || { echo "SKIPPED: z3 is not installed (python3-z3)"; exit 77; }
+engines=$1 hist2=$2 cross=$3 histories=$4 python=$5
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 "$engines" --write "$dir" --histories 240 --seed 5000

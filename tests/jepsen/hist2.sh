@@ -1,7 +1,7 @@
 #!/bin/bash
-# hist2.sh HIST2 CROSS_CHECK: the programs on files: verdicts as exit statuses, exports, and z3 where it is installed.
+# hist2.sh HIST2 CROSS_CHECK PYTHON: the programs on files: verdicts as exit statuses, exports, and z3.
 set -euo pipefail
-hist2=$1 cross=$2
+hist2=$1 cross=$2 python=$3
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 
@@ -44,10 +44,5 @@ expect 0 "$hist2" knossos "$dir/good.jsonl" "$dir/knossos"
 expect 0 "$hist2" porcupine "$dir/good.jsonl" "$dir/porcupine"
 expect 0 "$hist2" csv "$dir/good.jsonl" "$dir/good.csv"
 
-for python in python3 /usr/bin/python3; do
-    "$python" -c 'import z3' 2>/dev/null || continue
-    expect 0 "$python" "$cross" "$dir/good.jsonl"
-    expect 1 "$python" "$cross" "$dir/bad.jsonl"
-    exit 0
-done
-echo "SKIPPED: z3 is not installed (python3-z3)"
+expect 0 "$python" "$cross" "$dir/good.jsonl"
+expect 1 "$python" "$cross" "$dir/bad.jsonl"

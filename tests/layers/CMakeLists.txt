@@ -1,5 +1,4 @@
 # Dependencies point downward, as ARCHITECTURE.md draws them.
-find_program(PYTHON3 python3 REQUIRED)
 set(layers ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/layers.py)
 add_test(NAME layers COMMAND ${layers} ${CMAKE_SOURCE_DIR}/ARCHITECTURE.md ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 

@@ -1,6 +1,5 @@
 # What was released goes on working: a cluster of the previous release is upgraded node by node, and what every release
 # stored opens.
-find_program(PYTHON3 python3)
 
 # The previous release gets the libraft of this build.
 if(TARGET raft)
@@ -9,7 +8,7 @@ if(TARGET raft)
 Libs: -L${raft_dir} -lraft\nCflags: -I${raft_dir}/include\n")
 endif()
 
-if(PYTHON3 AND TARGET assentd)
+if(TARGET assentd)
     add_test(NAME released_upgrade COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/upgrade.py ${CMAKE_SOURCE_DIR}
         ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/released)
     add_test(NAME released_refusals COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/refusals.py ${CMAKE_SOURCE_DIR}

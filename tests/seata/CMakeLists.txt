@@ -1,7 +1,6 @@
 # Seata's own client with a cluster of ours as its coordinator: the newest one.
 # `make faults PART=seata` has older ones too.
-find_program(PYTHON3 python3)
-if(PYTHON3 AND TARGET assentd)
+if(TARGET assentd)
     add_test(NAME seata_client
         COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/seata.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/seata)
     # the comparison with another server works; how fast anything is, nobody tests

@@ -1,6 +1,5 @@
 # Database set-ups that must not lose money or stop transfers.
-find_program(PYTHON3 python3)
-if(PYTHON3 AND TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MARIADB)
+if(TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MARIADB)
     add_test(NAME database_hazards COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/database_hazards.py ${CMAKE_BINARY_DIR})
     add_test(NAME database_losses COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/database_losses.py ${CMAKE_BINARY_DIR})
     add_test(NAME database_logins COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/database_logins.py ${CMAKE_BINARY_DIR})

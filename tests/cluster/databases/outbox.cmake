@@ -1,6 +1,5 @@
 # Outbox tables, with senders that use plain SQL.  `outbox_tables.py BUILD mysql` runs the same on MySQL.
-find_program(PYTHON3 python3)
-if(PYTHON3 AND TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MARIADB)
+if(TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MARIADB)
     foreach(kind postgresql mariadb)
         add_test(NAME outbox_tables_${kind}
             COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/outbox_tables.py ${CMAKE_BINARY_DIR} ${kind})

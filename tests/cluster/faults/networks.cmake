@@ -1,5 +1,4 @@
 # Streams, peer links and calls on networks that misbehave.
-find_program(PYTHON3 python3 REQUIRED)
 set(networks ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/networks.py ${CMAKE_BINARY_DIR})
 add_test(NAME bad_networks COMMAND ${networks})
 set_tests_properties(bad_networks PROPERTIES TIMEOUT 300 LABELS cluster)
