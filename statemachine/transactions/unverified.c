@@ -97,6 +97,17 @@ bool unverified_flag_end(struct apply *a, struct assent_bytes xid, struct txn *t
     return true;
 }
 
+/* A participant's guard ignores a compensation that the lost cluster has already called, so nothing undoes
+ * work that is reported during the rollback either. */
+void unverified_note_acknowledgement(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                                     bool reports_work)
+{
+    const bool is_news =
+        t->outcome == TXN_OUTCOME_IN_DOUBT || (reports_work && txn_stands(t) == TXN_ROLLING_BACK);
+    if (a->level >= LEVEL_ARCHIVED_OUTCOMES && is_news && !txn_ended(t->status) && predates_restore(a, t))
+        raise_pending(a, xid, TXN_OUTCOME_UNVERIFIED, bytes_of(""));
+}
+
 /* ---- the archive ---- */
 
 /* A message with an ordering key is delivered again, perhaps behind later ones, whatever the archive has. */

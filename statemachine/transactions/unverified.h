@@ -23,5 +23,9 @@
 /* Apply the rule to a transaction that ends, or whose end becomes final.  True: it was flagged.  Does not
  * save it. */
 bool unverified_flag_end(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* A saga has got an acknowledgement.  The lost cluster may have ended the saga without that
+ * one, and then the archive's end proves nothing. */
+void unverified_note_acknowledgement(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                                     bool reports_work);
 
 #endif /* STATEMACHINE_UNVERIFIED_H */

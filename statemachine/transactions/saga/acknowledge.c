@@ -34,6 +34,7 @@
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_incarnation.h"
+#include "statemachine/transactions/unverified.h"
 #include "statemachine/transactions/work.h"
 
 static struct store_key timer_id(struct assent_bytes xid, uint32_t ordinal)
@@ -327,10 +328,13 @@ int branch_acknowledge(struct apply *a)
     if (plan.acknowledge_ms == 0)
         return refuse(a, ASSENT_INVALID, "the step %.*s is not asynchronous", (int)name.size,
                       (const char *)name.base);
-    if (ack.outcome == SM_OUTCOME_SUCCESS && !ack.compensates && wait_step_is_compensated(a->level, &plan) &&
-        (!t.shrunk || wait_step_has_success(a->txn, xid, i)))
-        return acknowledge_wait(a, &t, &ack, i);
-    return acknowledge_step(a, &t, &ack, i, &plan);
+    const bool reports_work = ack.outcome == SM_OUTCOME_SUCCESS && !ack.compensates;
+    const bool ends_wait = reports_work && wait_step_is_compensated(a->level, &plan) &&
+                           (!t.shrunk || wait_step_has_success(a->txn, xid, i));
+    const int code = ends_wait ? acknowledge_wait(a, &t, &ack, i) : acknowledge_step(a, &t, &ack, i, &plan);
+    if (ack.outcome != SM_OUTCOME_ERROR)
+        unverified_note_acknowledgement(a, xid, &t, reports_work);
+    return code;
 }
 
 /* Saves. */
@@ -417,15 +421,23 @@ void acknowledge_timer(struct apply *a, struct assent_bytes id)
     assert(there);
     key_init(&xid);
     key_tail(&xid, stored);
-    there = txn_load(a->txn, key_bytes(&xid), &t) &&
-            branch_plan_load(a->txn, key_bytes(&xid), (uint32_t)ordinal, &plan);
-    /* Whatever ends the wait clears the timer. */
-    assert(there && (t.status == TXN_RUNNING || t.status == TXN_ROLLING_BACK));
+    /* Whatever ends the wait clears the timer.  Below LEVEL_WAITS_COMPENSATED, a rollback that began at a later
+     * step did not, and such a timer may outlive its saga. */
+    if (!txn_load(a->txn, key_bytes(&xid), &t) || t.mode != TXN_MODE_SAGA ||
+        !branch_plan_load(a->txn, key_bytes(&xid), (uint32_t)ordinal, &plan))
+        return;
     branch_progress_load(a->txn, key_bytes(&xid), (uint32_t)ordinal, &t, &plan, &p);
-    assert(p.status == (t.status == TXN_RUNNING ? BRANCH_ACCEPTED : BRANCH_COMPENSATING));
-    assert(p.acknowledge_us != 0 && p.acknowledge_us <= a->now_us);
-    if (p.status == BRANCH_ACCEPTED && p.action == SM_OUTCOME_FAILURE)
+    if (p.acknowledge_us == 0 || p.acknowledge_us > a->now_us)
+        return;
+    const bool is_waiting = t.status == TXN_RUNNING
+                                ? p.status == BRANCH_ACCEPTED
+                                : t.status == TXN_ROLLING_BACK && p.status == BRANCH_COMPENSATING;
+    if (!is_waiting) {
+        p.acknowledge_us = 0;
+        branch_progress_put(a->txn, key_bytes(&xid), (uint32_t)ordinal, &t, &p);
+    } else if (p.status == BRANCH_ACCEPTED && p.action == SM_OUTCOME_FAILURE) {
         apply_kept_failure(a, key_bytes(&xid), &t, (uint32_t)ordinal, &plan, &p);
-    else
+    } else {
         acknowledge_late(a, key_bytes(&xid), &t, (uint32_t)ordinal, &plan, &p);
+    }
 }

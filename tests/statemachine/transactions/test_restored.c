@@ -288,6 +288,47 @@ static void the_outcomes_of_the_archive_count(void **state)
     }
 }
 
+static void an_acknowledgement_voids_the_proof_of_the_archive(void **state)
+{
+    static const char *const xids[] = {"silent", "before-reading", "in-doubt", "rolling-back"};
+    static const char acknowledgement[] = "{'xid':'%s','branch':'b','outcome':'success'}";
+    struct sm_harness *h = *state;
+    for (int i = 0; i < 4; i++) {
+        run(h, COMMAND_SAGA_SUBMIT,
+            "{'xid':'%s','steps':[{'branch':'b','actionUrl':'http://p/a','compensateUrl':'http://p/c',"
+            "'acknowledgeMs':5000},{'actionUrl':'http://p/a'}]}",
+            xids[i]);
+        report(h, xids[i], SM_OP_ACTION, 0, SM_OUTCOME_ONGOING);
+    }
+    restore_and_open(h, 2);
+    run(h, COMMAND_BRANCH_ACKNOWLEDGE, acknowledgement, "before-reading");
+    run(h, COMMAND_TXN_ARCHIVED_ENDS, "{'rolledBack':['silent','before-reading','in-doubt','rolling-back']}");
+    run(h, COMMAND_BRANCH_ACKNOWLEDGE, acknowledgement, "in-doubt");
+    run(h, COMMAND_TXN_ACT_MANY, "{'act':'settle','decision':'rollback','mode':'SAGA'," WHO "}");
+    (void)sm_run(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'rolling-back','branch':'b','outcome':'success'}");
+    for (int i = 0; i < 4; i++) {
+        report(h, xids[i], SM_OP_COMPENSATE, 0, SM_OUTCOME_SUCCESS);
+        expect_state(h, xids[i], "ROLLED_BACK", i == 0 ? "" : "UNVERIFIED");
+    }
+}
+
+static void a_wait_that_an_earlier_release_has_left_behind_is_dropped(void **state)
+{
+    struct sm_harness *h = *state;
+    static const char incarnation[] = "{'level':%d,'draw':%d,'cluster':8,'incarnation':%d}";
+    run(h, COMMAND_FEATURE_LEVEL, incarnation, LEVEL_RELEASE_0_6, DRAW + 1, 1);
+    run(h, COMMAND_SAGA_SUBMIT, "{'xid':'s','steps':[{'acknowledgeMs':5000},{'actionUrl':'http://p/a'}]}");
+    run(h, COMMAND_FEATURE_LEVEL, incarnation, LEVEL_RELEASE_0_6, DRAW + 2, 2);
+    run(h, COMMAND_TXN_ACT, "{'xid':'s','act':'settle','decision':'continue'," WHO "}");
+    run(h, COMMAND_TXN_ACT, "{'xid':'s','act':'back'," WHO "}");
+    run(h, COMMAND_FEATURE_LEVEL, incarnation, LEVEL_NEWEST, DRAW + 2, 2);
+    const int64_t due_us = sm_next_due_us(h->sm);
+    sm_advance(h, 6000);
+    assert_true(due_us < h->now_us);
+    run(h, COMMAND_TICK, "{}");
+    expect_state(h, "s", "ROLLED_BACK", "UNVERIFIED");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, sm_harness_teardown)
@@ -304,6 +345,9 @@ int main(void)
         TEST(tokens_follow_a_clock_that_was_years_behind),
         TEST(a_fast_clock_hides_no_later_audit_row),
         TEST(the_outcomes_of_the_archive_count),
+        TEST(an_acknowledgement_voids_the_proof_of_the_archive),
+        cmocka_unit_test_setup_teardown(a_wait_that_an_earlier_release_has_left_behind_is_dropped,
+                                        sm_harness_setup, sm_harness_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
