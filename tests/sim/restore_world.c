@@ -10,6 +10,7 @@
 
 #define WHO          "'by':'ann','reason':'r'"
 #define SECOND_PHASE "'confirmUrl':'http://p/c','cancelUrl':'http://p/x'"
+#define ACTION       "'actionUrl':'http://p/a','compensateUrl':'http://p/u'"
 #define SIGNING_KEY  "'signingKey':'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk'"
 #define PLANNED      3u /* branches of a transaction that the cluster runs */
 
@@ -45,8 +46,7 @@ bool world_has_text(struct restore_world *w, const char *path, const char *text)
     return strcmp(sm_text(&w->h, path), text) == 0;
 }
 
-/* Of "t7" or "p12". */
-static uint32_t parse_number(struct assent_bytes name)
+uint32_t world_parse_number(struct assent_bytes name)
 {
     uint32_t number = 0;
     for (size_t i = 1; i < name.size; i++)
@@ -126,7 +126,7 @@ bool world_make_call(struct restore_world *w)
         if (world_draw(w, seen) != 0)
             continue;
         chosen = work;
-        txn = parse_number(work.xid);
+        txn = world_parse_number(work.xid);
         (void)snprintf(branch, sizeof branch, "%.*s", (int)work.branch.size, (const char *)work.branch.base);
     }
     sm_work_end(w->h.sm, &cursor);
@@ -136,16 +136,28 @@ bool world_make_call(struct restore_world *w)
         w->is_healed ? UINT32_MAX : world_draw(w, 6); /* 0, 1: the request or response is lost */
     enum sm_outcome outcome = SM_OUTCOME_ERROR;
     if (fault != 0)
-        outcome = serve_call(w, &w->txns[txn], parse_number(bytes_of(branch)), chosen.op);
+        outcome = serve_call(w, &w->txns[txn], world_parse_number(bytes_of(branch)), chosen.op);
     (void)world_run_command(w, COMMAND_BRANCH_REPORT,
                             "'xid':'t%u','branch':'%s','op':%d,'attempt':%u,'success':false,'outcome':%d",
                             txn, branch, chosen.op, chosen.attempt, fault == 1 ? SM_OUTCOME_ERROR : outcome);
     return true;
 }
 
+/* A refusal because the saga has turned back still tells the cluster of the payment. */
+static void send_webhook(struct restore_world *w, uint32_t part)
+{
+    struct part *p = &w->parts[part];
+    const int code = world_run_command(w, COMMAND_BRANCH_ACKNOWLEDGE,
+                                       "'xid':'t%u','branch':'p%u','outcome':'success'", p->txn, part);
+    if (code == ASSENT_OK || code == ASSENT_TXN_DECIDED)
+        (void)do_work(w, p, false, false);
+}
+
 void world_acknowledge_step(struct restore_world *w, uint32_t part)
 {
     struct part *p = &w->parts[part];
+    if (p->is_payment && p->row == ROW_NONE && world_draw(w, w->is_healed ? 8 : 2) == 0)
+        send_webhook(w, part);
     if (p->row == ROW_ACCEPTED)
         (void)world_run_command(w, COMMAND_BRANCH_ACKNOWLEDGE, "'xid':'t%u','branch':'p%u','outcome':'%s'",
                                 p->txn, part, do_work(w, p, false, true) ? "success" : "failure");
@@ -166,9 +178,23 @@ static void format_plan(struct restore_world *w, uint32_t txn, const char *field
                                  add_part(w, txn), fields);
 }
 
+/* Before LEVEL_WAITS_COMPENSATED, a step that only waits cannot have a compensation. */
+static void format_order(struct restore_world *w, uint32_t txn, char *out, size_t size)
+{
+    const uint32_t first = add_part(w, txn), payment = add_part(w, txn), last = add_part(w, txn);
+    const bool has_refund = world_draw(w, 2) == 0 && sm_level(w->h.sm) >= LEVEL_WAITS_COMPENSATED;
+    w->parts[payment].is_payment = true;
+    (void)snprintf(out, size,
+                   "'onFailure':'compensate','steps':[{'branch':'p%u'," ACTION "},"
+                   "{'branch':'p%u','acknowledgeMs':%u%s},{'branch':'p%u'," ACTION "}]",
+                   first, payment, 5 + world_draw(w, 60), has_refund ? ",'compensateUrl':'http://p/u'" : "",
+                   last);
+}
+
 static uint32_t choose_parent(struct restore_world *w, enum kind kind)
 {
-    if (w->txn_count == 0 || kind == KIND_DELEGATED || kind == KIND_MESSAGE || kind == KIND_WORKFLOW)
+    if (w->txn_count == 0 || kind == KIND_DELEGATED || kind == KIND_MESSAGE || kind == KIND_WORKFLOW ||
+        kind == KIND_ROW)
         return NO_PARENT;
     const uint32_t parent = world_draw(w, w->txn_count);
     return is_driven(w->txns[parent].kind) ? parent : NO_PARENT;
@@ -183,14 +209,20 @@ static int submit_txn(struct restore_world *w, uint32_t txn, const char *head)
         return world_run_command(w, COMMAND_TXN_BEGIN, "%s,'execute':true,'branches':[%s]", head, plan);
     case KIND_SAGA:
     case KIND_ACKNOWLEDGED:
-        format_plan(w, txn,
-                    w->txns[txn].kind == KIND_SAGA
-                        ? "'actionUrl':'http://p/a','compensateUrl':'http://p/u'"
-                        : "'actionUrl':'http://p/a','compensateUrl':'http://p/u','acknowledgeMs':200",
-                    plan, sizeof plan);
+        format_plan(w, txn, w->txns[txn].kind == KIND_SAGA ? ACTION : ACTION ",'acknowledgeMs':200", plan,
+                    sizeof plan);
         return world_run_command(w, COMMAND_SAGA_SUBMIT,
                                  "%s,'onFailure':'compensate','concurrent':%s,'steps':[%s]", head,
                                  world_draw(w, 2) == 0 ? "true" : "false", plan);
+    case KIND_WAITING:
+        format_order(w, txn, plan, sizeof plan);
+        return world_run_command(w, COMMAND_SAGA_SUBMIT, "%s,%s", head, plan);
+    case KIND_ROW:
+        if (w->database_tag == 0)
+            return ASSENT_NOT_FOUND;
+        format_order(w, txn, w->txns[txn].row.saga, sizeof w->txns[txn].row.saga);
+        w->txns[txn].row.state = OUTBOX_ROW_READY;
+        return ASSENT_OK;
     case KIND_MESSAGE:
         w->txns[txn].caller = add_part(w, txn);
         format_plan(w, txn, "'actionUrl':'http://p/a'", plan, sizeof plan);
@@ -312,7 +344,7 @@ static void skip_by_hand(struct restore_world *w, uint32_t txn)
     if (branches == 0 || w->txns[txn].kind == KIND_WORKFLOW)
         return;
     (void)snprintf(path, sizeof path, "branches.%u.branch", world_draw(w, branches));
-    const uint32_t part = parse_number(bytes_of(sm_text(&w->h, path)));
+    const uint32_t part = world_parse_number(bytes_of(sm_text(&w->h, path)));
     if (world_run_command(w, COMMAND_TXN_ACT, "'xid':'t%u','act':'skip','branch':'p%u'," WHO, txn, part) !=
         ASSENT_OK)
         return;

@@ -4,6 +4,7 @@
 #define TESTS_SIM_RESTORE_WORLD_H
 
 #include "sm_harness.h"
+#include "statemachine/outbox.h"
 
 #define WORLD_TXNS_MAX  10u
 #define WORLD_PARTS_MAX 64u
@@ -19,6 +20,8 @@ enum kind {
     KIND_ACKNOWLEDGED, /* a saga of asynchronous steps */
     KIND_MESSAGE,
     KIND_WORKFLOW,
+    KIND_WAITING, /* a saga with a step that only waits, for a payment */
+    KIND_ROW,     /* the same, started by an outbox row */
     KIND_NR
 };
 
@@ -31,6 +34,22 @@ struct part {
     int effects;      /* how often its work is in effect; an operator's hand passes by the guard */
     bool is_reserved; /* a try holds something */
     bool is_step;     /* a declared one */
+    bool
+        is_payment; /* its step only waits; the webhook comes until the cluster has taken it, and never again */
+};
+
+struct outbox_row {
+    enum { OUTBOX_ROW_ABSENT, OUTBOX_ROW_READY, OUTBOX_ROW_SUBMITTED, OUTBOX_ROW_PARKED } state;
+    uint64_t owner; /* that has submitted it */
+    char mark[SM_OUTBOX_MARK_BYTES + 1];
+    char saga[500]; /* members of the command */
+};
+
+/* A row of the archive; `status` is empty if there is none. */
+struct archived_txn {
+    char status[16], outcome[16];
+    bool is_uncertain; /* a branch has an outcome, or something is nested in it */
+    int64_t created_us, place;
 };
 
 struct app_txn {
@@ -38,6 +57,8 @@ struct app_txn {
     uint32_t parent;
     uint32_t caller; /* the part that is the local transaction of a caller or sender */
     bool has_failed; /* the application has seen a refusal */
+    struct outbox_row row;
+    struct archived_txn archived;
 };
 
 struct restore_world {
@@ -46,6 +67,8 @@ struct restore_world {
     struct app_txn txns[WORLD_TXNS_MAX]; /* the xid is "t" and the number */
     struct part parts[WORLD_PARTS_MAX];
     uint32_t txn_count, part_count;
+    uint64_t database_tag; /* of the cluster that its outbox table and its archive name; 0: it has neither */
+    bool has_archive;
     bool is_healed; /* no call fails by chance */
     bool is_traced;
 };
@@ -55,6 +78,8 @@ uint32_t world_draw(struct restore_world *w, uint32_t limit);
 /* Apply a command whose arguments are the members of a JSON object.  Gives the code of its result. */
 __attribute__((format(printf, 3, 4))) int world_run_command(struct restore_world *w, uint32_t type,
                                                             const char *format, ...);
+/* Of "t7" or "p12". */
+uint32_t world_parse_number(struct assent_bytes name);
 /* False: the cluster does not know it.  Otherwise it is the last result of `w->h`. */
 bool world_read_txn(struct restore_world *w, uint32_t txn);
 /* Has the member of the last result this text? */
