@@ -50,6 +50,8 @@ type delivery struct {
 	key          rowKey
 	payload      json.RawMessage
 	hasSucceeded bool // the action of this compensation
+	onlyWaited   bool // the step of this compensation has no action, and result was acknowledged
+	result       json.RawMessage
 }
 
 func (s *Service[Tx]) parseDelivery(header http.Header, body []byte) (d delivery, err error) {
@@ -58,6 +60,7 @@ func (s *Service[Tx]) parseDelivery(header http.Header, body []byte) (d delivery
 		Incarnation: header.Get("Assent-Incarnation")}
 	d.key, d.payload = rowKey{header.Get("Assent-Guard-Key"), d.report.Branch}, body
 	d.hasSucceeded = header.Get("Assent-Action") == "SUCCESS"
+	d.onlyWaited = header.Get("Assent-Acknowledged") == "true"
 	d.report.Token, err = strconv.ParseInt(header.Get("Assent-Token"), 10, 64)
 	if err != nil || d.key.xid == "" || (op != "action" && op != "compensate") || (form != "payload" && form != "envelope") {
 		return d, errors.New("assent: the message is no step of a saga: it lacks Assent-Op, -Body, -Token or -Guard-Key")
@@ -66,9 +69,9 @@ func (s *Service[Tx]) parseDelivery(header http.Header, body []byte) (d delivery
 		return d, fmt.Errorf("assent: the step needs a service of the namespace %q", namespace)
 	}
 	if form == "envelope" {
-		var envelope struct{ Payload json.RawMessage }
+		var envelope struct{ Payload, Result json.RawMessage }
 		err = json.Unmarshal(body, &envelope)
-		d.payload = envelope.Payload
+		d.payload, d.result = envelope.Payload, envelope.Result
 	}
 	return d, err
 }
@@ -196,9 +199,26 @@ func (s *Service[Tx]) runAction(ctx context.Context, d *delivery, action func(co
 	})
 }
 
+// compensateWait runs the only call of a step that has waited for an acknowledgement. Its row is that of an action.
+func (l *local[Tx]) compensateWait(ctx context.Context, d *delivery, compensate storedCallback[Tx]) error {
+	if compensate == nil {
+		return errors.New("assent: HandleStep has no compensation")
+	}
+	if found, err := l.put(ctx, d.key, row{-stateDone, d.report.Token}); err != nil || found.state != stateNone {
+		return err
+	}
+	if err := compensate(ctx, l.tx, d.payload, d.result, true); err != nil {
+		return err
+	}
+	return l.finish(ctx, d.key, stateDone)
+}
+
 func (s *Service[Tx]) runCompensation(ctx context.Context, d *delivery, compensate storedCallback[Tx]) error {
 	d.report.Outcome = "success"
 	return s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
+		if d.onlyWaited {
+			return l.compensateWait(ctx, d, compensate)
+		}
 		found, err := l.put(ctx, d.key, row{stateBarred, d.report.Token})
 		switch {
 		case err != nil:

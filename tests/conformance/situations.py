@@ -225,7 +225,7 @@ def a_message_is_consumed_once(shop, id):
     check(shop.read_events(id), ["consumed"])
 
 
-def queue_step(shop, id, **payload):
+def queue_step(shop, id, only_waits=False, **payload):
     """Submits a saga whose calls stay in a queue.  Returns a function that delivers the first call of an operation."""
     world, url = shop.world, f"{shop.world.outside.url}/queue/{id}"
 
@@ -241,9 +241,9 @@ def queue_step(shop, id, **payload):
 
     with world.outside.intercept(f"/queue/{id}", lambda request: Response(202)):
         world.call("POST", "/transaction/saga", {"xid": id, "onFailure": "compensate", "steps": [
-            {"actionUrl": url, "compensateUrl": url, "acknowledgeMs": 600000, "keepResult": True,
+            {"actionUrl": "" if only_waits else url, "compensateUrl": url, "acknowledgeMs": 600000, "keepResult": True,
              "payload": {"id": id, **payload}}]})
-        until(lambda: find_calls("action"), "the action is queued")
+        until(lambda: only_waits or find_calls("action"), "the action is queued")
     return deliver
 
 
@@ -274,6 +274,16 @@ def a_step_from_a_broker_does_not_follow_its_compensation(shop, id):
     deliver("compensate")
     deliver("action")
     check(shop.read_events(id), [])
+
+
+@add_to(ALONE)
+def a_step_that_only_waits_is_compensated_once(shop, id):
+    deliver = queue_step(shop, id, only_waits=True)
+    shop.world.call("POST", "/transaction/rollback", {"xid": id})
+    shop.world.call("POST", "/transaction/acknowledge", {"xid": id, "branch": "01", "outcome": "success", "result": "done"})
+    deliver("compensate")
+    deliver("compensate")
+    check(shop.read_events(id), ["compensation"])
 
 
 @add_to(ALONE)

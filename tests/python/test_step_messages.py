@@ -149,6 +149,19 @@ def test_a_compensation_fails_without_the_row_of_a_successful_action(consumer):
 
 
 @SOME
+def test_the_compensation_of_a_step_that_only_waits_runs_once(consumer):
+    async def test():
+        headers, body = consumer.sign("compensate", 6, b'{"payload": -7, "result": "p-1"}', "envelope")
+        headers += [("Assent-Action", b"SUCCESS"), ("Assent-Acknowledged", b"true")]
+        assert (await consumer.deliver(headers, body, compensate=lambda call: refuse()))["outcome"] == "failure"
+        for _ in range(2):
+            assert await consumer.deliver(headers, body) == UNDONE | {"seen": 7}
+
+    consumer.run(test)
+    assert [(call.op, call.result) for call in consumer.calls] == [("compensate", "p-1")]
+
+
+@SOME
 def test_a_refused_compensation_runs_again(consumer):
     async def test():
         await consumer.deliver(*consumer.sign())

@@ -86,6 +86,20 @@ async function runAction<Tx>(
   }
 }
 
+/** Runs the only call of a step that has waited for an acknowledgement. Its row is that of an action. */
+async function compensateWait<Tx>(
+  local: Local<Tx>,
+  key: RowKey,
+  token: number,
+  compensate: () => Promise<unknown>,
+): Promise<Outcome> {
+  if ((await local.put(key, -STATE.done, token)).state === STATE.none) {
+    await compensate();
+    await local.finish(key, STATE.done);
+  }
+  return { outcome: "success" };
+}
+
 async function runCompensation<Tx>(
   local: Local<Tx>,
   key: RowKey,
@@ -144,9 +158,11 @@ export async function handleStep<Tx, A, R>(
     const parsed: unknown = JSON.parse(Buffer.from(body).toString() || "null");
     const argument = (form === "envelope" ? (parsed as { payload: unknown }).payload : parsed) as A;
     if (op === "action") return runAction(local, key, token, () => handlers.action(local.tx, argument));
-    return runCompensation(local, key, token, readHeader(headers, "action") === "SUCCESS", (result) =>
-      handlers.compensate(local.tx, { argument, result: result as R, hasCommitted: true }),
-    );
+    const compensate = async (result: unknown): Promise<unknown> =>
+      handlers.compensate(local.tx, { argument, result: result as R, hasCommitted: true });
+    if (readHeader(headers, "acknowledged") === "true")
+      return compensateWait(local, key, token, () => compensate((parsed as { result: unknown }).result));
+    return runCompensation(local, key, token, readHeader(headers, "action") === "SUCCESS", compensate);
   };
   const outcome = await core.table
     .locate()

@@ -49,6 +49,7 @@ class Call:
     first: bool = False
     connection: Any = dataclasses.field(default=None, repr=False, compare=False)
     """The connection of the block, which the guard has opened if it was given a function."""
+    _only_waited: bool = dataclasses.field(default=False, repr=False)  # it compensates a step without an action
 
     def json(self) -> Any:
         """Parse the body, with fractions as `Decimal`.  None if it is empty."""
@@ -128,7 +129,14 @@ def parse_call(request: Request) -> Call:
         raise Refused("Assent-Incarnation is not an incarnation", 400)
     xid, branch, op, namespace = (parse_id(headers, name) for name in ("xid", "branch", "op", "namespace"))
     return Call(
-        xid=xid, branch=branch, op=op, namespace=namespace, incarnation=incarnation, token=int(token), body=request.body
+        xid=xid,
+        branch=branch,
+        op=op,
+        namespace=namespace,
+        incarnation=incarnation,
+        token=int(token),
+        body=request.body,
+        _only_waited=op == "compensate" and headers.get("acknowledged") == "true",
     )
 
 

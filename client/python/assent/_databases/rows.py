@@ -160,7 +160,7 @@ class Rows:
         self._database = database
         self._table = table
         self._call = call
-        self._first = FIRST_STATES[call.op]
+        self._first = TRIED if call._only_waited else FIRST_STATES[call.op]  # no action has written a row
         self._initial = -TRIED if self._first == TRIED else self._first
         self._state = self._initial  # as `enter()` left it
         self._has_scope = bool(call.incarnation or call.token)

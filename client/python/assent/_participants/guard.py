@@ -126,7 +126,7 @@ class AsyncGuard(BaseGuard):
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
             block.is_delivered = True
             # A message must succeed, and its repetition has the same token.
-            block.records_refusal = read_headers(request).get("mode") != "MESSAGE"
+            block.records_refusal = read_headers(request).get("mode") != "MESSAGE" and not call._only_waited
             final.uncommitted.discard(None)
             final.uncommitted.add(source)
             if block.records_refusal and local.source is not None:  # another failure may yet become a refusal

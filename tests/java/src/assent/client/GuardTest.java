@@ -122,6 +122,19 @@ class GuardTest {
         assertEquals(200, guard.handle("POST", "/", headers::get, null, NOTHING));
     }
 
+    @ParameterizedTest
+    @MethodSource("databases")
+    void theCompensationOfAStepThatOnlyWaitsRunsOnce(String url) throws Exception {
+        Map<String, String> headers = Map.of("Assent-Xid", "waited", "Assent-Branch", "b", "Assent-Op", "compensate",
+                "Assent-Token", "9", "Assent-Action", "SUCCESS", "Assent-Acknowledged", "true");
+        Guard guard = Guard.unsigned(World.plain(url));
+        StringBuilder ran = new StringBuilder();
+        for (int i = 0; i < 2; i++) {
+            assertEquals(200, guard.handle("POST", "/", headers::get, null, (connection, call) -> ran.append(call.op())));
+        }
+        assertEquals("compensate", ran.toString());
+    }
+
     @Test
     void theNamesOfHeadersMayBeInLowerCase() throws Exception {
         Map<String, String> headers = Map.of("assent-xid", "lower", "assent-branch", "b", "assent-op", "try");

@@ -19,6 +19,7 @@ public final class Call {
     /** Whether it is a compensation whose action is known to have succeeded. */
     boolean followsSuccess;
     private boolean isMessage;
+    private boolean onlyWaited;
     private final String namespace;
     private final String xid;
     private final String incarnation;
@@ -64,6 +65,7 @@ public final class Call {
                 raw.apply("Assent-Op"), token.isEmpty() ? 0 : Long.parseLong(token));
         call.followsSuccess = raw.apply("Assent-Action").equals("SUCCESS");
         call.isMessage = raw.apply("Assent-Mode").equals("MESSAGE");
+        call.onlyWaited = call.op.equals("compensate") && raw.apply("Assent-Acknowledged").equals("true");
         return call;
     }
 
@@ -113,6 +115,11 @@ public final class Call {
     /** Whether a refusal is final. Any other call is repeated until it succeeds. */
     boolean mayBeRefused() {
         return op.equals("try") || op.equals("action") && !isMessage && !isDelivery();
+    }
+
+    /** The compensation of a step that only waits is the first call of its branch, so its row is that of an action. */
+    String rowOp() {
+        return onlyWaited ? "action" : op;
     }
 
     long beginToken() {

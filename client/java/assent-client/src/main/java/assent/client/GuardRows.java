@@ -124,7 +124,7 @@ final class GuardRows {
     }
 
     Verdict enter() throws SQLException {
-        int first = switch (call.op()) {
+        int first = switch (call.rowOp()) {
             case "try", "action" -> TRIED;
             case "confirm" -> UNBOUND;
             case "cancel", "compensate" -> TOMBSTONE;
@@ -307,7 +307,7 @@ final class GuardRows {
     }
 
     private int targetState() {
-        return switch (call.op()) {
+        return switch (call.rowOp()) {
             case "confirm" -> CONFIRMED;
             case "cancel", "compensate" -> CANCELLED;
             default -> TRIED;
