@@ -16,6 +16,8 @@ const (
 	notifyPause   = 200 * time.Millisecond
 	// After the branch of a step, it names the row which records that the step has sent a message.
 	sentSuffix = "!sent"
+	// Before that branch, it marks a compensation's row, which the leader may discard with that of the step.
+	undoPrefix = "!undo:"
 )
 
 type outboxTable struct{ Table, XIDPrefix string }
@@ -50,7 +52,7 @@ func Independent() SendOption { return func(m *message) { m.isIndependent = true
 // with a key is a tombstone. The transaction need not be one that the library has begun.
 //
 // The message of a step waits until the global transaction commits. If it rolls back, the messages of that step's
-// compensation are discarded too.
+// compensation are discarded too, unless a later message of their key has left.
 func (s *Service[Tx]) Send(ctx context.Context, tx Tx, url string, payload any, options ...SendOption) error {
 	_, err := s.sendRow(ctx, tx, url, payload, options)
 	return err
@@ -131,8 +133,12 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 		}
 		parent, parentBranch = &l.row.xid, &l.row.branch
 	} else if l.role == roleCompensation && !m.isIndependent {
-		if found, err := l.readRow(ctx, []any{new(int)}, "select 1 from assent_branch"+whereKey, marker.xid, marker.branch); found || err != nil {
+		found, err := l.readRow(ctx, []any{new(int)}, "select 1 from assent_branch"+whereKey, marker.xid, marker.branch)
+		if err != nil || (found && m.key == nil) {
 			return "", err
+		}
+		if found {
+			parent, parentBranch = &l.row.xid, new(undoPrefix+l.row.branch)
 		}
 	}
 	return s.insertRow(ctx, l, m, payload, parent, parentBranch)

@@ -216,6 +216,24 @@ def messages_follow_the_decision(shop, id):
 
 
 @add_to(ALONE)
+def a_compensation_corrects_a_state_that_was_published_after_its_step(shop, id):
+    outside, other, hook = shop.world.outside, draw_id(), f"/{draw_id()}"
+    url = f"{outside.url}/{id}"
+
+    def publish(request):
+        check(shop.order(other, step("send", other, url=url)), "committed")
+        return Response(200)
+
+    def read_events():
+        return list({request.headers["assent-xid"]: request.json()["event"] for request, _ in outside.find(id)}.values())
+
+    with outside.intercept(hook, publish):
+        check(shop.order(id, step("book", id, send=url), step("hook", id, url=outside.url + hook), FAIL), "rolled back")
+    until(lambda: len(read_events()) >= 2, "the compensation's message arrives")
+    check(read_events(), ["order", f"unbook:{id.upper()}"])
+
+
+@add_to(ALONE)
 def a_message_is_consumed_once(shop, id):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         responses = pool.map(lambda _: shop.post("/consume", {"id": id, "headers": {"Assent-Message-Id": id}}), range(3))

@@ -87,15 +87,18 @@ export class Outbox<Tx> {
     const columns = [JSON.stringify({ ...headers, ...options.headers }), delayMs ? JSON.stringify({ delayMs }) : null];
     const step = options.independent ? undefined : local.step;
     const marker = step && { xid: step.key.xid, branch: `${step.key.branch}!sent` };
-    if (marker && step.role === "step") await local.put(marker, STATE.confirmed);
-    if (
+    let parent: (string | null)[] = [null, null];
+    if (marker && step.role === "step") {
+      await local.put(marker, STATE.confirmed);
+      parent = [step.key.xid, step.key.branch];
+    } else if (
       marker &&
       step.role === "cancel" &&
       (await local.readRow(`select 1 from assent_branch ${WHERE_KEY}`, marker.xid, marker.branch))
     ) {
-      return undefined;
+      if (key === undefined) return undefined;
+      parent = [step.key.xid, `!undo:${step.key.branch}`]; // the leader may discard it with the row of the step
     }
-    const parent = step?.role === "step" ? [step.key.xid, step.key.branch] : [null, null];
     const { table, xidPrefix } = (this.#table ??= await this.#findTable(local));
     const xid = drawId(xidPrefix, 12);
     const insert = `insert into ${table} (xid, url, ordering_key, payload, payload_bytes, headers, options, parent, parent_branch)

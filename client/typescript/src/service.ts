@@ -84,7 +84,7 @@ export class Service<Tx> {
    * a key is a tombstone.
    *
    * The message of a step waits until the global transaction commits. If that rolls back, the messages of the step's
-   * compensation are discarded too.
+   * compensation are discarded too, unless a later message of their key has left.
    */
   async send(tx: Tx, url: string, payload: unknown, options: SendOptions = {}): Promise<void> {
     await this.#outbox.send(tx, url, payload, options);

@@ -47,6 +47,7 @@ from scoped s left join plain p on true"""
 
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
 IDENTITY_KEY = "assent-steps", "database"
+UNDO = "!undo:"  # precedes the branch in an outbox row that the leader may discard with that of the branch's work
 SENT = "!sent"  # follows the branch in the key of the row which says that its work has sent a message
 BRANCH_CHARACTERS_MAX = 128
 
@@ -298,10 +299,12 @@ class Rows:
             self._database.UPSERT.format(table=self._table), *self._name_send_marker(), CONFIRMED, 0
         )
 
-    async def undoes_send(self) -> bool:
-        """Whether the call undoes work that has sent such a message."""
-        sql = f"select 1 from {self._table} where xid = ? and branch = ?"
-        return self._call.op == "cancel" and bool(await self._database.execute(sql, *self._name_send_marker()))
+    async def find_undone_send(self) -> Call | None:
+        """If the call undoes work that has sent such a message, return the parent of its own messages."""
+        call, sql = self._call, f"select 1 from {self._table} where xid = ? and branch = ?"
+        if call.op != "cancel" or not await self._database.execute(sql, *self._name_send_marker()):
+            return None
+        return Call(xid=call.xid, branch=(UNDO + call.branch)[:BRANCH_CHARACTERS_MAX], op=call.op)
 
     async def write_evidence(self) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""

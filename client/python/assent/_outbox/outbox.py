@@ -210,8 +210,10 @@ class BaseOutbox[C: BaseClient]:
         if local is not None and local.rows is not None and not is_independent:
             if parent is not None and parent.op == "try":  # the message of an action may leave at once
                 await local.rows.record_send()
-            elif await local.rows.undoes_send():  # no consumer has seen that message
-                return ""
+            elif (undone := await local.rows.find_undone_send()) is not None:  # no consumer has seen that message
+                if message.ordering_key is None:
+                    return ""
+                parent = undone
         branch = None if is_independent or local is None else local.xa_branch
         return await self._send_row(sender, pending, message, parent or branch)
 
@@ -235,7 +237,8 @@ class AsyncOutbox(BaseOutbox[AsyncClient]):
         same `key` are delivered in order.  `payload` is sent as JSON, unless it is bytes, or a str with
         `content_type`; None with a key is a tombstone.  Within a global transaction the message waits for all its
         parts to commit.  With `independent` it waits only for its own, so it still rolls back with an XA branch.
-        If a step or try has sent such a message, those of its undo are discarded too, and their xid is empty.
+        If a step or try has sent such a message, those of its undo are discarded too, unless a later message of their
+        key has left.  Without a key their xid is empty.
         Other keywords are further fields of a message, such as `headers`.
         """
         is_independent = fields.pop("independent", False)

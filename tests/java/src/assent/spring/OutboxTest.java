@@ -400,7 +400,7 @@ class OutboxTest extends OutboxFixture {
             if (payload < 0) {
                 assertEquals(200, Guard.unsigned(source).handle("POST", "/",
                         name -> name.equals("Assent-Op") ? "cancel" : headers.get(name), new byte[0],
-                        (connection, call) -> assertEquals("", outbox.send(url, key, -2))));
+                        (connection, call) -> outbox.send(url, key, -2)));
             }
         }
         assertDelivered(1);

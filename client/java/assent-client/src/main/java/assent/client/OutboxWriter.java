@@ -72,7 +72,8 @@ public final class OutboxWriter {
         /**
          * Delivers the step if and only if the connection's open transaction commits, and returns the message's xid. In a guarded
          * try or action the message also waits for that call's transaction, unless the step has the option {@code independent}.
-         * If a try has sent such a message, those of its cancel are discarded too, and their xid is empty.
+         * If a try has sent such a message, those of its cancel are discarded too, unless a later message of their key has left.
+         * Without a key their xid is empty.
          *
          * @param key messages with the same key are delivered in order; null for none
          */
@@ -94,8 +95,14 @@ public final class OutboxWriter {
             if (connection.getAutoCommit()) {
                 throw new IllegalStateException("a message needs an open transaction, but the connection is in auto-commit");
             }
-            if (!message.isIndependent && WaitingMessages.followsDeletedMessage(connection)) {
+            Call cancel = message.isIndependent ? null : WaitingMessages.findCancelOfSender(connection);
+            if (cancel != null && message.orderingKey == null) {
                 return DISCARDED;
+            }
+            lastConnection = connection;
+            ordered |= message.orderingKey != null;
+            if (cancel != null) {
+                return sendRow(connection, message, cancel.xid(), WaitingMessages.nameUndo(cancel));
             }
             Call call = message.isIndependent ? null : findCall(connection);
             if (call != null && call.op().equals("try")) { // an action's message may leave at once, which its call does not say
@@ -105,8 +112,6 @@ public final class OutboxWriter {
                     : connection.unwrap(XaTransaction.class);
             String parent = call != null ? call.xid() : xa != null && xa.stepOwner() != null ? xa.stepOwner()
                     : message.isIndependent ? null : message.parent;
-            lastConnection = connection;
-            ordered |= message.orderingKey != null;
             String branch = call != null ? call.branch() : xa != null && parent == null ? xa.xid() : null;
             return sendRow(connection, message, parent, branch);
         }

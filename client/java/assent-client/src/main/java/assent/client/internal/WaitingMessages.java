@@ -10,6 +10,7 @@ import java.util.UUID;
 public final class WaitingMessages {
     private static final ThreadLocal<Running> RUNNING = new ThreadLocal<>();
     private static final String SENT = "!sent";
+    private static final String UNDO = "!undo:";
     private static final int BRANCH_LENGTH_MAX = 128;
 
     private WaitingMessages() {
@@ -37,12 +38,18 @@ public final class WaitingMessages {
                 call.xid(), nameSentRow(call)));
     }
 
-    /** Whether the connection cancels a try or step whose messages the rollback deletes. */
-    public static boolean followsDeletedMessage(Connection connection) throws SQLException {
+    /** The connection's call, if that cancels a try or step whose messages the rollback deletes; or null. */
+    public static Call findCancelOfSender(Connection connection) throws SQLException {
         Call call = findCall(connection);
         return call != null && call.op().equals("cancel") && OwnSql.OTHER.run(
                 () -> Queries.findRow(connection, "select 1 from assent_branch where xid = ? and branch = ?", call.xid(),
-                        nameSentRow(call))) != null;
+                        nameSentRow(call))) != null ? call : null;
+    }
+
+    /** The {@code parent_branch} of that call's rows, which the leader may discard with those of the try or step. */
+    public static String nameUndo(Call cancel) {
+        int[] name = (UNDO + cancel.branch()).codePoints().limit(BRANCH_LENGTH_MAX).toArray();
+        return new String(name, 0, name.length);
     }
 
     private static String nameSentRow(Call call) {
