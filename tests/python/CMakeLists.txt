@@ -2,10 +2,19 @@
 add_test(NAME python_environment COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/environment.sh ${CMAKE_BINARY_DIR})
 set_tests_properties(python_environment PROPERTIES TIMEOUT 600 LABELS "python;integration" FIXTURES_SETUP python)
 
-add_test(NAME python_library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} --ignore test_stacks.py
-    --ignore test_interruptions.py)
-set_tests_properties(python_library PROPERTIES TIMEOUT 2700 COST 900 LABELS "python;integration"
-    FIXTURES_REQUIRED python)
+# Three parts run side by side.  python_library has every file that no other test takes.
+set(steps "test_(step.*|deciding_callers|compensations|lookups|workers)")
+set(participants "test_(adapters|consumers|frameworks|guard|handler_writes|held_blocks|.*_effects|outbox.*|refusals|responses)")
+file(GLOB files RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS test_*.py)
+list(REMOVE_ITEM files test_stacks.py test_interruptions.py)
+set(library "test_.*")
+foreach(part steps participants library)
+    set(chosen ${files})
+    list(FILTER chosen INCLUDE REGEX "^${${part}}[.]py$")
+    list(REMOVE_ITEM files ${chosen})
+    add_test(NAME python_${part} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} ${chosen})
+    set_tests_properties(python_${part} PROPERTIES TIMEOUT 1800 COST 300 LABELS "python;integration" FIXTURES_REQUIRED python)
+endforeach()
 
 add_test(NAME python_stacks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} test_stacks.py
     test_interruptions.py)
