@@ -6,6 +6,7 @@
   <artifactId>seata-client</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
+  <!-- The versions stay: they are those of an existing application, and must suit each client that seata.py runs. -->
   <properties>
     <seata.group>org.apache.seata</seata.group>
     <seata.version>2.6.0</seata.version>

@@ -2,6 +2,7 @@ module assent/tests/dtm
 
 go 1.27
 
+// The versions stay: they are those of an existing user of DTM's client, who must be served unchanged.
 require (
 	github.com/dtm-labs/client v1.18.7
 	github.com/go-sql-driver/mysql v1.7.0

@@ -6,6 +6,7 @@
   <artifactId>seata-spring</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
+  <!-- The versions stay: they are those of an existing service, which must work unchanged. -->
   <dependencyManagement>
     <dependencies>
       <dependency>
