@@ -59,13 +59,6 @@ class Maven:
         os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} -Dmaven.repo.local={self.cache}/repository"
         os.environ["JAVA_TOOL_OPTIONS"] = " ".join(java.QUICK_START)
 
-    def install_library(self) -> None:
-        with java.lock_repository(self.cache), tempfile.TemporaryDirectory() as folder:
-            if not java.is_current(self.cache / "installed", digest := java.digest_library()):
-                java.copy_library(Path(folder, "library"))
-                subprocess.run(["mvn", "-B", "-q", "-f", f"{folder}/library", "install"], check=True)
-                (self.cache / "installed").write_text(digest)
-
     @contextlib.contextmanager
     def write_pom(self, with_library: bool) -> Iterator[str]:
         ElementTree.register_namespace("", POM)
@@ -84,7 +77,7 @@ class Maven:
     def download(self, with_library: bool) -> None:
         """With skipTests, Surefire would not download its provider.  So this selects a tag that no test has."""
         if with_library:
-            self.install_library()
+            java.install_library(self.cache)
         log = self.options.cache / "applications/download.log"
         with self.write_pom(with_library) as pom:
             if run_command(self.options, ["-B", "-f", pom, "-Dgroups=no-such-tag"], {}, log) != 0:

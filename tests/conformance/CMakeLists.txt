@@ -12,8 +12,7 @@ endforeach()
 # One at a time, because they share the folders into which the libraries are built.
 set_tests_properties(conformance_postgresql conformance_mariadb go_typescript_libraries go_tutorial typescript_tutorial
     PROPERTIES TIMEOUT 1200 COST 60 LABELS integration SKIP_RETURN_CODE 77 RESOURCE_LOCK conformance)
-# Java's service waits for the Maven repository, which other tests lock.
-set_property(TEST conformance_postgresql conformance_mariadb APPEND PROPERTY RESOURCE_LOCK java_client)
+set_property(TEST conformance_postgresql conformance_mariadb APPEND PROPERTY FIXTURES_REQUIRED java)
 
 add_test(NAME python_released COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/python/released.py ${CMAKE_BINARY_DIR})
 set_tests_properties(python_released PROPERTIES TIMEOUT 600 COST 30 LABELS "python;integration" SKIP_RETURN_CODE 77

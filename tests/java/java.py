@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 """Tests and measures the Java libraries against private servers.
 
-    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, and the next two pages
+    java.py BUILD CACHE install                   builds the libraries if they have changed, as every other part does first
+    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md and the next two pages
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE chain steps               kills services with steps, and the leader; see chain/steps.py
     java.py BUILD CACHE callers [CALLER...]       kills shops whose own commit decides; see chain/callers.py
     java.py BUILD CACHE brokers [ORDERS]          follows docs/tutorial/brokers.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
-    java.py BUILD CACHE matrix VERSION...         runs those of the starter with each Spring Boot version
+    java.py BUILD CACHE matrix [VERSION...]       runs those of the starter with each Spring Boot version; by default the oldest
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
     java.py BUILD CACHE bench [SECONDS [PART]]    the costs and rates of steps, and against 0.3; 20 s a load; see bench/bench.py
     java.py BUILD CACHE orders [SECONDS]          an order with assent, with Seata and without either; 20 s a row; see orders/
@@ -44,7 +45,9 @@ from servers import PASSWORD, Servers  # noqa: E402
 
 # A JVM that lives for seconds spends most of them in its optimizing compiler.  The benchmark keeps it.
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-BOOT = "3.5.16"
+BOOT = "4.2.1"
+OLDEST_BOOT = "3.5.16"  # the libraries are compiled against it
+INSTALL = "mvn -q -f assent/client/java install"
 MOVED_IN_BOOT_4 = {"actuate.health": "health.contributor", "test.autoconfigure.jdbc": "jdbc.test.autoconfigure",
                    "test.autoconfigure.orm.jpa": "data.jpa.test.autoconfigure", "autoconfigure.jdbc": "jdbc.autoconfigure",
                    "web.client": "restclient"}
@@ -72,18 +75,23 @@ def use_repository(cache):
 
 
 @contextlib.contextmanager
-def lock_repository(cache):
-    with open(cache / "lock", "w", encoding="utf-8") as lock:
+def lock_folder(folder):
+    """Maven locks each artifact that it downloads, so only our own builds need this."""
+    with open(folder / "lock", "w", encoding="utf-8") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
 
 def compile_tests(cache, folder, boot=BOOT, project=HERE):
-    """Returns the class path of `project` with this Spring Boot.  It has copies of our jars, which another test may replace."""
-    with lock_repository(cache):
-        entries = build_class_path(cache, folder, boot, project).split(":")
-        jars = folder / "repository/assent"
-        jars.mkdir(parents=True)
+    """Returns the class path of `project` with this Spring Boot.  It has copies of our jars, which a later build may replace."""
+    install_library(cache)
+    home = cache / f"{'boot' if project == HERE else project.name}-{boot}"
+    home.mkdir(exist_ok=True)
+    with lock_folder(home):
+        entries = build_class_path(home, folder, boot, project).split(":")
+    jars = folder / "repository/assent"
+    jars.mkdir(parents=True)
+    with lock_folder(cache):
         return ":".join(shutil.copy(entry, jars) if "/repository/assent/" in entry else entry for entry in entries)
 
 
@@ -97,18 +105,21 @@ def compile_for_script(build):
     return compile_tests(cache, Path(folder))
 
 
-def install_library(cache, folder):
-    if not is_current(cache / "installed", digest_library()):
-        copy_library(folder / "library")
-        subprocess.run(["mvn", "-B", "-q", "-f", folder / "library", "install"], check=True)
-        (cache / "installed").write_text(digest_library())
+def install_library(cache):
+    """Runs the command of the tutorials on a copy of the sources, if they have changed."""
+    with lock_folder(cache), tempfile.TemporaryDirectory() as folder:
+        if not is_current(cache / "installed", sources := digest_library()):
+            copy_library(Path(folder, "assent/client/java"))
+            subprocess.run(INSTALL.split(), check=True, cwd=folder)
+            (cache / "installed").write_text(sources)
 
 
-def build_class_path(cache, folder, boot, project):
-    """Installs the jars and compiles the tests if their sources have changed."""
-    install_library(cache, folder)
-    home = cache / f"{'boot' if project == HERE else project.name}-{boot}"
-    home.mkdir(exist_ok=True)
+def run_install(_build, cache, _folder, _arguments):
+    install_library(cache)
+
+
+def build_class_path(home, folder, boot, project):
+    """Compiles the tests into `home` if their sources have changed."""
     poms = digest(project / "pom.xml", *sorted(LIBRARY.glob("**/pom.xml")))
     if not is_current(home / "resolved", poms):
         profiles = ["-Pboot-4.0"] if is_at_least(boot, "4.0") else []
@@ -132,6 +143,7 @@ def is_at_least(version, first):
 
 def adapt_to_boot_4(sources, folder):
     """Returns copies of the sources with the new package names."""
+    folder.mkdir(exist_ok=True)
     for source in sources:
         text = source.read_text(encoding="utf-8")
         for old, new in MOVED_IN_BOOT_4.items():
@@ -193,8 +205,7 @@ def start_callers(build, cache, folder, callers):
 
 def run_matrix(build, cache, _, combinations):
     """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
-    assert combinations, "name at least one version of Spring Boot"
-    failed = [combination for combination in combinations
+    failed = [combination for combination in combinations or [OLDEST_BOOT]
               for part in (["suite", r"spring\..*Test.*", "PoolTest"], ["steps"])
               if subprocess.run([sys.executable, __file__, build, cache, *part], check=False,
                                 env={**os.environ, "ASSENT_SPRING_BOOT": combination}).returncode != 0]
@@ -213,7 +224,7 @@ def run_benchmark(build, cache, folder, arguments):
 
 def run_bench(build, cache, folder, arguments):
     old_jars = install_old_library(SOURCES, cache, folder)
-    path = compile_tests(cache, folder, project=HERE / "bench")
+    path = compile_tests(cache, folder, OLDEST_BOOT, HERE / "bench")  # as when the old library was measured
     isolate_network()
     with Servers(build, folder, durable=True) as servers:
         servers.start_databases()
@@ -223,8 +234,8 @@ def run_bench(build, cache, folder, arguments):
 
 
 def measure_orders(build, cache, folder, arguments):
-    path = compile_tests(cache, folder, project=ORDERS)
-    with lock_repository(cache):
+    path = compile_tests(cache, folder, OLDEST_BOOT, ORDERS)  # Seata's starter 2.0 predates Spring Boot 4
+    with lock_folder(cache):
         seata = fetch_seata(cache)
     isolate_network()
     add_loopback_address()
@@ -274,7 +285,6 @@ def follow_page(name, servers, project, replacements, environment):
 
 def run_tutorial(build, cache, folder, _):
     origin, project = folder / "origin", folder / "project"
-    copy_library(origin / "client/java")
     shutil.copytree(SOURCES / "client/python", origin / "client/python")
     project.mkdir()
     git = "git -c user.name=test -c user.email=test@localhost -c init.defaultBranch=main"
@@ -283,22 +293,20 @@ def run_tutorial(build, cache, folder, _):
     subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
     environment = {**os.environ, "BANK_PASSWORD": PASSWORD, "JAVA_TOOL_OPTIONS": " ".join(QUICK_START),
                    "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": f"{build}/python/wheels", "PIP_COMPILE": "0"}
-    with lock_repository(cache), Servers(build, folder) as servers:
-        (cache / "installed").unlink(missing_ok=True)
+    install_library(cache)
+    with Servers(build, folder) as servers:
         servers.start_databases()
         servers.start_cluster(1)
         replacements = {"/path/to/assent": origin.as_uri(), ":8080": f":{servers.cluster.nodes[0].ports['http']}",
                         ":5432": f":{servers.postgresql.port}", ":3306": f":{servers.mariadb.port}",
-                        "9002": str(free_ports(1)[0])}
+                        "9002": str(free_ports(1)[0]), INSTALL: "true"}
         assert follow_page("spring.md", servers, project, replacements, environment) == ("7500", "12500")
         for resource in "bank-a", "bank-b":  # as the next page requires
             servers.cluster.ctl("resource", "test", resource, check=True)
         assert follow_page("services.md", servers, project, replacements, environment) == ("5000", "15000")
         (folder / "steps").mkdir()
-        replacements |= {"git clone -q": "true", "mvn -q -f assent/client/java install": "true",  # as the first page has done
-                         "9003": str(free_ports(1)[0])}
+        replacements |= {"git clone -q": "true", "9003": str(free_ports(1)[0])}  # the first page has cloned it
         follow_page("steps-spring.md", servers, folder / "steps", replacements, environment)
-        (cache / "installed").write_text(digest_library())
 
 
 def run_brokers(build, cache, folder, arguments):
@@ -306,9 +314,8 @@ def run_brokers(build, cache, folder, arguments):
     project, page = folder / "project", (SOURCES / "docs/tutorial/brokers.md").read_text(encoding="utf-8")
     project.mkdir()
     (project / "pom.xml").write_text(re.findall(r"```xml\n(.*?)```", page, re.DOTALL)[0], encoding="utf-8")
-    with lock_repository(cache):
-        install_library(cache, folder)
-        subprocess.run(["mvn", "-B", "-q", "dependency:copy-dependencies"], cwd=project, check=True)
+    install_library(cache)
+    subprocess.run(["mvn", "-B", "-q", "dependency:copy-dependencies"], cwd=project, check=True)
     subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
     kafka, rabbit = Kafka(build), RabbitMq()
     isolate_network()
@@ -336,7 +343,7 @@ def run_brokers(build, cache, folder, arguments):
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
              "brokers": run_brokers, "steps": run_steps, "callers": start_callers, "benchmark": run_benchmark, "bench": run_bench,
-             "orders": measure_orders}
+             "orders": measure_orders, "install": run_install}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

@@ -1,14 +1,11 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names what the tests need besides the installed starter.  Nothing is built with it. -->
+<!-- Names what the tests need besides the installed starter.  Nothing is built with it.  java.py sets boot.version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>assent.tests</groupId>
   <artifactId>java-client</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties>
-    <boot.version>3.5.16</boot.version>
-  </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>
@@ -38,6 +35,7 @@
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
     <dependency><groupId>org.jboss</groupId><artifactId>jboss-transaction-spi</artifactId><version>8.0.0.Final</version></dependency>
+    <!-- The version of the pool in assent-jta, whose POM gives the reason. -->
     <dependency><groupId>io.agroal</groupId><artifactId>agroal-narayana</artifactId><version>2.8</version>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>

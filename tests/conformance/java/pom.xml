@@ -1,14 +1,11 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names what the service of the conformance suite needs.  Nothing is built with it. -->
+<!-- Names what the service of the conformance suite needs.  Nothing is built with it.  java.py sets boot.version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>assent.tests</groupId>
   <artifactId>java-conformance</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties>
-    <boot.version>3.5.16</boot.version>
-  </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>
@@ -22,4 +19,13 @@
     <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.7.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>
   </dependencies>
+  <!-- Each is named after the first version of Spring Boot that needs it. -->
+  <profiles>
+    <profile>
+      <id>boot-4.0</id>
+      <dependencies>
+        <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-restclient</artifactId></dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>

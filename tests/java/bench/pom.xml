@@ -1,14 +1,11 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names what the benchmark of the libraries needs.  Nothing is built with it. -->
+<!-- Names what the benchmark of the libraries needs.  Nothing is built with it.  java.py sets boot.version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>assent.tests</groupId>
   <artifactId>java-bench</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties>
-    <boot.version>3.5.16</boot.version>
-  </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>

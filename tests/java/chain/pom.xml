@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names what the Spring services of the chain need.  Nothing is built with it. -->
+<!-- Names what the Spring services of the chain need.  Nothing is built with it.  java.py sets boot.version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>assent.tests</groupId>
@@ -7,8 +7,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <boot.version>3.5.16</boot.version>
-    <openfeign.version>4.3.0</openfeign.version>
+    <openfeign.version>4.3.0</openfeign.version> <!-- for Spring Boot 3.5 -->
   </properties>
   <dependencyManagement>
     <dependencies>
@@ -32,7 +31,7 @@
   <profiles>
     <profile>
       <id>boot-4.0</id>
-      <properties><openfeign.version>5.1.0</openfeign.version></properties>
+      <properties><openfeign.version>5.1.1</openfeign.version></properties>
       <dependencies>
         <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-restclient</artifactId></dependency>
       </dependencies>
