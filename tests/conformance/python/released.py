@@ -15,17 +15,7 @@ from nodes import Cluster  # noqa: E402
 from run import run_suite  # noqa: E402
 from services import World  # noqa: E402
 
-COMMIT = "b54dd959"
-# That release neither says whether a request has begun the transaction, nor passes its owner on.
-NEW_IN_THE_PROTOCOL = [situations.a_remote_step_begins_and_commits, situations.requests_without_a_step_need_no_cluster,
-                       situations.a_failed_request_without_a_step_does_not_prevent_the_commit]
-
-
-def a_remote_step_and_a_lookup_commit(shop, stock, id):
-    lookup, work = stock.make_call(), stock.make_call(situations.step("book", id), situations.step("hold", id))
-    for actions in [lookup], [lookup, work, lookup]:
-        situations.check(shop.order(situations.draw_id(), *actions), "committed")
-    situations.check_end(stock, id, "COMMITTED", ["book", "hold", "confirm"])
+COMMIT = "bb0c6e7a"
 
 
 def extract_library(folder):
@@ -38,7 +28,6 @@ def extract_library(folder):
 
 def main():
     build = Path(sys.argv[1]).resolve()
-    chosen = [a_remote_step_and_a_lookup_commit, *(each for each in situations.PAIRED if each not in NEW_IN_THE_PROTOCOL)]
     with tempfile.TemporaryDirectory() as folder:
         extract_library(folder)
         commands = {"new": json.loads(subprocess.check_output([HERE / "prepare", build])),
@@ -46,7 +35,7 @@ def main():
         isolate_network()
         with Postgres() as server, Cluster(build, 3) as cluster:
             world = World(cluster, server, commands)
-            runs = [(each, pair) for each in chosen for pair in (world.services, world.services[::-1])]
+            runs = [(each, pair) for each in situations.PAIRED for pair in (world.services, world.services[::-1])]
             has_passed = run_suite(world, runs, keeps_going=True)
     sys.exit(0 if has_passed else 1)
 
