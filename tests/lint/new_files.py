@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Print the files of the working tree that were added after a commit, one per line.
 
-usage: new_files.py BASE        run at the top of the repository
+usage: new_files.py [BASE]      run at the top of the repository; the default is LINT_BASE, or else 51ad4fd
 
 Uncommitted files count.  A moved file is not new.  Moves are followed commit by commit, so a file stays old however much
 it is edited after its move."""
@@ -38,4 +38,4 @@ def main(base: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1] if len(sys.argv) > 1 else os.environ.get("LINT_BASE", "51ad4fd"))

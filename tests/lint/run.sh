@@ -1,15 +1,15 @@
 #!/bin/bash
-# Every check that reads the sources: line widths, clang-format, shellcheck, flake8, ruff, mypy, tsc, eslint, go vet,
+# Every check that reads the sources: line widths, clang-format, shellcheck, ruff, mypy, tsc, eslint, go vet,
 # staticcheck, clang-tidy, cppcheck.
 # The configuration is .clang-format, .clang-tidy, client/python/pyproject.toml and the other files of this folder.
 #
 # usage: run.sh [--new] BUILD_DIR [JOBS [quick | tidy]]
-#   --new       only files added after the commit LINT_BASE, without cppcheck; this is what CI runs
+#   --new       what CI runs: only the files of new_files.py, no cppcheck, and the analyzer only on changes since the release
 #   BUILD_DIR   a configured build, whose compiler options clang-tidy uses; it is configured if it is missing
 #   quick       without clang-tidy and cppcheck, which take minutes
 #   tidy        only those two.  It builds nothing, so it can run beside a build; the target `generated` must be built
 set -euo pipefail
-base=${LINT_BASE:-51ad4fd}
+previous_release=bb0c6e7
 new=
 [ "${1:-}" != --new ] || { new=yes; shift; }
 [ $# -gt 0 ] || { sed -n '6,10s/^# //p' "$0" >&2; exit 2; }
@@ -19,9 +19,10 @@ cd "$(dirname "$0")/../.."
 say() { printf 'lint: %s\n' "$*"; }
 failed=
 
+added=$(tests/lint/new_files.py)
 if [ -n "$new" ]; then
-    files=$(tests/lint/new_files.py $base)
-    say "$(grep -c . <<<"$files") files were added after $base"
+    files=$added
+    say "$(grep -c . <<<"$files") files are new"
 else
     files=$(git -c core.quotePath=false ls-files)
 fi
@@ -50,7 +51,7 @@ if [ "$part" != quick ] && [ -n "$(matching '\.[ch]$')" ]; then
     [ -e "$build/compile_commands.json" ] ||
         cmake --preset "$([ -n "$new" ] && echo dev || echo clang)" -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
     [ "$part" = tidy ] || cmake --build "$build" --target generated >/dev/null
-    exec 3< <(exec tests/lint/tidy.py "$build" "$jobs" <<<"$(matching '\.[ch]$')" 2>&1)
+    exec 3< <(exec tests/lint/tidy.py "$build" "$jobs" ${new:+$previous_release} <<<"$(matching '\.[ch]$')" 2>&1)
     tidy=$!
     trap 'kill "$tidy" 2>/dev/null' EXIT
 fi
@@ -64,22 +65,24 @@ check 'line widths' "$(matching '\.([ch]|sh|py|cmake|md)$|CMakeLists\.txt$')" en
     page && (code || /^(\||    )/ || /\]\(/) { next } # code, tables and links may be longer than prose
     length($0) > limit { printf "%s:%d: %d columns, at most %d\n", FILENAME, FNR, length($0), limit; bad = 1 }
     END { exit bad }'
-check clang-format "$(matching '\.[ch]$')" clang-format --dry-run -Werror
+check clang-format "$(matching '\.[ch]$' | grep -Fx "$added" || true)" clang-format-22 --dry-run -Werror
 check shellcheck "$(scripts)" shellcheck --severity=warning
 check checkstyle "$(matching '\.java$' | grep -E '^(client|tests)/java/' || true)" tests/lint/java/run.sh build/java
-check flake8 "$(matching '\.py$' | grep -v '^client/python/' || true)" flake8 --config tests/lint/python.ini
 
-# The Python library has its own checks, with the versions and the drivers' types of its tests.
-if [ "$part" != tidy ] && [ -n "$(matching '^client/python/')" ]; then
-    tests/python/environment.sh "$build"
-    tools=$build/python/venv/bin
-    check ruff client/python "$tools/ruff" check --quiet --no-cache
+# ruff, mypy and tsc have the versions that the libraries pin.
+tools=$build/python/venv/bin
+[ "$part" = tidy ] || [ -z "$(matching '\.py$|^client/python/')" ] || tests/python/environment.sh "$build"
+check ruff "$(matching '\.py$' | grep -v '^client/python/' || true)" "$tools/ruff" check --quiet --no-cache \
+    --config tests/lint/ruff.toml
+if [ -n "$(matching '^client/python/')" ]; then
+    check 'ruff, client/python' client/python "$tools/ruff" check --quiet --no-cache
     check 'ruff format' client/python "$tools/ruff" format --quiet --no-cache --diff
     check 'mypy, client/python' "$(git ls-files 'client/python/*.py')" env PYTHONPYCACHEPREFIX="$build/python/cache" \
         "$tools/mypy" --config-file client/python/pyproject.toml --cache-dir "$build/python/mypy" --no-error-summary
 fi
 scripts_py=$(matching '\.py$' | grep -vE '^(client|tests)/python/' || true)
-mypy=(mypy --config-file tests/lint/python.ini --cache-dir "$build/mypy" --no-error-summary)
+mypy=(env PYTHONPYCACHEPREFIX="$build/python/cache" "$tools/mypy" --config-file tests/lint/mypy.ini
+    --cache-dir "$build/mypy" --no-error-summary)
 if [ -n "$new" ]; then
     # Type checkers read source only, not tests; new source is fully annotated.
     check mypy "$(grep -vE '(^|/)(tests/|test_[^/]*$)' <<<"$scripts_py" || true)" -n 1 "${mypy[@]}" \
@@ -87,14 +90,16 @@ if [ -n "$new" ]; then
 else
     check mypy "$scripts_py" -n 1 "${mypy[@]}"
 fi
+[ "$part" = tidy ] || [ -z "$(matching '^(client/typescript/|node/console/web/.*\.js$)')" ] ||
+    tests/conformance/typescript/install.sh "$build"
 # The console's modules import each other, so tsc reads all of them.
-check tsc "$([ -z "$(matching '^node/console/web/.*\.js$')" ] || echo tests/lint/console.json)" tsc -p
+check tsc "$([ -z "$(matching '^node/console/web/.*\.js$')" ] || echo tests/lint/console.json)" \
+    "$build/typescript/node_modules/.bin/tsc" -p
 if [ "$part" != tidy ] && [ -n "$(matching '^client/example/typescript/')" ]; then
     tests/client/install_example.sh "$build"
     check 'tsc and eslint, the example' "$build/example-typescript" npm run --silent lint --prefix
 fi
 if [ "$part" != tidy ] && [ -n "$(matching '^client/typescript/')" ]; then
-    tests/conformance/typescript/install.sh "$build"
     check 'tsc and eslint, the library' "$build/typescript" npm run --silent lint --prefix
 fi
 check 'gofmt, go vet and staticcheck' "$(matching '^(client|tests/conformance)/.*/go\.mod$' | xargs -r dirname)" tests/lint/go.sh

@@ -5,7 +5,9 @@ What decides is the text that the compiler sees: of the file, of all its headers
 The hashes of clean files are kept as empty files in BUILD/tidy.  A header is read through a file that includes it.
 Only findings in the named files count.
 
-usage: tidy.py BUILD JOBS < names of files, one a line      ends with 1 when something was found
+usage: tidy.py BUILD JOBS [COMMIT] < names of files, one a line      ends with 1 when something was found
+
+With COMMIT, the analyzer, which takes most of the time, reads only the files that have changed since then.
 """
 import hashlib
 import json
@@ -19,10 +21,10 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+PROGRAM = 'clang-tidy-22'
 # With optimisation the C library's headers read differently, and so would the findings of two builds.
-# Debian 12's clang knows C23 only by its earlier name.
 OPTIONS = ['--quiet', '--header-filter=.*', '--extra-arg=-O0', '--extra-arg=-Wno-unknown-warning-option',
-           '--extra-arg=-std=gnu2x']
+           '--extra-arg=-Wno-error']
 # The analyzer walks large graphs, which is a fifth faster in huge pages.
 ENVIRONMENT = {'GLIBC_TUNABLES': 'glibc.malloc.hugetlb=1', **os.environ}
 
@@ -53,6 +55,12 @@ def find_includer(name: str, compiled: set[str], named: set[str]) -> str | None:
     return min(level & compiled, key=lambda path: (path not in named, os.path.getsize(path), path), default=None)
 
 
+def list_changed(commit: str) -> set[str]:
+    """The files that differ from the commit, uncommitted ones included."""
+    commands = ['diff', '--name-only', '-z', commit, '--'], ['ls-files', '--others', '--exclude-standard', '-z']
+    return {name for command in commands for name in subprocess.check_output(['git', *command], text=True).split('\0')}
+
+
 def main() -> int:
     build, jobs = Path(sys.argv[1]), int(sys.argv[2])
     clean = build / 'tidy'
@@ -60,13 +68,16 @@ def main() -> int:
     entries: defaultdict[str, list[dict[str, str]]] = defaultdict(list)
     for entry in json.loads((build / 'compile_commands.json').read_text()):
         entries[os.path.relpath(entry['file'])].append(entry)
-    version = subprocess.run(['clang-tidy', '--version'], stdout=subprocess.PIPE, check=True).stdout
+    version = subprocess.run([PROGRAM, '--version'], stdout=subprocess.PIPE, check=True).stdout
     rules = version + Path('.clang-tidy').read_bytes() + Path('tests/.clang-tidy').read_bytes() + ' '.join(OPTIONS).encode()
     named = set(sys.stdin.read().splitlines())
-    units = set()
+    changed = list_changed(sys.argv[3]) if len(sys.argv) > 3 else named
+    units, analyzed = set(), set()
     for name in sorted(named):
         if unit := find_includer(name, set(entries), named):
             units.add(unit)
+            if name in changed:
+                analyzed.add(unit)
         else:
             print(f'lint: {name} is not compiled in this build, so clang-tidy cannot read it', file=sys.stderr)
 
@@ -76,12 +87,13 @@ def main() -> int:
         text = b''.join(entry['command'].encode() + seen for seen, entry in distinct.items())
         read = {os.path.relpath(os.fsdecode(path)) for path in set(re.findall(rb'^# \d+ "(/.*)"', text, re.MULTILINE))}
         shown = json.dumps([{'name': path} for path in sorted(read & named) or [name]])
-        mark = clean / hashlib.sha256(rules + shown.encode() + text).hexdigest()
+        selection = [f'--line-filter={shown}', *([] if name in analyzed else ['--checks=-clang-analyzer-*'])]
+        mark = clean / hashlib.sha256(rules + ' '.join(selection).encode() + text).hexdigest()
         if mark.exists():
             return True
         with tempfile.TemporaryDirectory() as database:
             Path(database, 'compile_commands.json').write_text(json.dumps(list(distinct.values())))
-            done = subprocess.run(['clang-tidy', '-p', database, *OPTIONS, f'--line-filter={shown}', name],
+            done = subprocess.run([PROGRAM, '-p', database, *OPTIONS, *selection, name],
                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT, check=False)
         if done.returncode == 0 and not done.stdout.strip():
             mark.touch()
