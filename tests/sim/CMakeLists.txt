@@ -77,7 +77,7 @@ assent_test_cost(40 sim_seeds sim_museum sim_marks)
 set(shrink ${CMAKE_CURRENT_SOURCE_DIR}/shrink.sh $<TARGET_FILE:assent-sim-planted>)
 add_test(NAME sim_shrinks_guard COMMAND ${shrink} ${CMAKE_CURRENT_BINARY_DIR}/shrinks/guard 100 --guard-off 5)
 add_test(NAME sim_shrinks_planted COMMAND ${shrink} ${CMAKE_CURRENT_BINARY_DIR}/shrinks/planted 60)
-set_tests_properties(sim_shrinks_guard sim_shrinks_planted PROPERTIES TIMEOUT 300 LABELS sim)
+set_tests_properties(sim_shrinks_guard sim_shrinks_planted PROPERTIES TIMEOUT 300 LABELS "sim;slow")
 set_property(TEST sim_shrinks_planted PROPERTY ENVIRONMENT ASSENT_PLANTED=refused-try-counts)
 
 # After a restore, what its participants contradict has an outcome.  The rules of release 0.5 do not provide that.
