@@ -187,17 +187,8 @@ void link_set_warning(struct link *link, const char *text)
 {
     pthread_mutex_lock(&link->brokers->mutex);
     snprintf(link->warning, sizeof(link->warning), "%s", text);
-    link->warned = link->warned && text[0] != 0;
     pthread_mutex_unlock(&link->brokers->mutex);
     uv_async_send(&link->brokers->async);
-}
-
-bool link_has_warning(struct link *link)
-{
-    pthread_mutex_lock(&link->brokers->mutex);
-    const bool has_warning = link->warning[0] != 0;
-    pthread_mutex_unlock(&link->brokers->mutex);
-    return has_warning;
 }
 
 void link_discard_on_close(int fd)
@@ -489,6 +480,7 @@ static bool copy_text(char *out, size_t size, struct assent_bytes text)
 }
 #define COPY(out, text) copy_text(out, sizeof(out), text)
 
+/* A registration from before 0.6 may have no `fencing`. */
 static bool wants_fence(const struct sm_resource *resource)
 {
     return bytes_equal(resource->kind, bytes_of(BROKER_KIND_KAFKA)) &&
@@ -503,7 +495,6 @@ static bool define_link(struct link *link, const struct sm_resource *resource, b
         snprintf(link->target.transactional_id, sizeof(link->target.transactional_id),
                  "assent-%012llx%s-%.*s", (unsigned long long)config->get_cluster_tag(config->data),
                  link->tests ? ".test" : "", (int)resource->name.size, (const char *)resource->name.base);
-    link->target.requires_fence = bytes_equal(resource->fencing, bytes_of("require"));
     link->revision = resource->revision;
     link->target.cert_file = config->cert_file;
     link->target.key_file = config->key_file;

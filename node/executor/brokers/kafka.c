@@ -1,8 +1,8 @@
 /* Publishes to Kafka with librdkafka.
  *
  * A link with a transactional id publishes in transactions, which keep out a former leader (kafka_fence.h).
- * Other links, and one that Kafka grants no transactions, hand each record to an idempotent producer at once.
- * Kafka refuses a batch as a whole, so its records then go to a second producer that sends each one alone. */
+ * Other links hand each record to an idempotent producer at once.  Kafka refuses a batch as a whole, so its
+ * records then go to a second producer that sends each one alone. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,19 +60,33 @@ static bool send_waiting(struct session *s)
     return true;
 }
 
-static void serve(struct link *link, const struct link_target *target)
+static void serve_unfenced(struct link *link, const struct link_target *target)
 {
     struct session s = {.link = link, .target = target};
-    struct fence *fence = target->transactional_id[0] != 0 ? fence_open(link, target) : NULL;
-    for (bool usable = true; usable;) {
-        const enum fence_result result = fence != NULL ? fence_publish(fence) : FENCE_UNAVAILABLE;
-        usable = result != FENCE_FAILED && (result != FENCE_UNAVAILABLE || send_waiting(&s)) &&
-                 handle_reports(&s, &s.batching) && handle_reports(&s, &s.single) &&
-                 (result == FENCE_BUSY ? !link_is_stopping(link) : link_wait(link, -1));
-    }
-    fence_close(fence);
+    for (bool usable = true; usable;)
+        usable = send_waiting(&s) && handle_reports(&s, &s.batching) && handle_reports(&s, &s.single) &&
+                 link_wait(link, -1);
     producer_close(&s.batching);
     producer_close(&s.single);
+}
+
+static void serve_fenced(struct link *link, const struct link_target *target)
+{
+    struct fence *fence = fence_open(link, target);
+    for (bool usable = true; usable;) {
+        const enum fence_result result = fence_publish(fence);
+        usable =
+            result != FENCE_FAILED && (result == FENCE_BUSY ? !link_is_stopping(link) : link_wait(link, -1));
+    }
+    fence_close(fence);
+}
+
+static void serve(struct link *link, const struct link_target *target)
+{
+    if (target->transactional_id[0] != 0)
+        serve_fenced(link, target);
+    else
+        serve_unfenced(link, target);
 }
 
 /* ---- the test ---- */
@@ -127,9 +141,8 @@ static bool test(struct link *link, const struct link_target *target, struct bro
         return false;
     const struct rd_kafka_metadata *metadata = producer_fetch_metadata(&p);
     if (metadata != NULL) {
-        bool usable = count_reachable(&p, metadata, warning) > 0;
-        if (usable && fences && !fence_test(&p, target, deadline_ms, warning))
-            usable = !target->requires_fence;
+        const bool usable = count_reachable(&p, metadata, warning) > 0 &&
+                            (!fences || fence_test(&p, target, deadline_ms, warning));
         snprintf(text, sizeof(text), "Kafka, %d broker%s", metadata->broker_cnt,
                  metadata->broker_cnt == 1 ? "" : "s");
         request->warning = strdup(warning);

@@ -12,9 +12,6 @@
 #define SLICE_MS 250
 /* How long a Kafka that responds may withhold the epoch: longer than the failover of its coordinator. */
 #define EPOCH_SLICES (15000 / SLICE_MS)
-/* Between two requests for the epoch while messages are published without one. */
-#define PENDING_RETRY_MS 1000
-#define REFUSED_RETRY_MS 30000
 /* A transaction holds up all keys, for example while one of its partitions has no leader. */
 #define TRANSACTION_MS  10000
 #define RECORDS_MAX     4096 /* in a transaction */
@@ -32,8 +29,7 @@ struct fence {
     struct link *link;
     const struct link_target *target;
     struct producer producer;
-    bool ready;        /* the producer has an epoch, and the leadership is confirmed */
-    uint64_t retry_ms; /* 0: messages wait for the epoch; else they do not, and it is requested again then */
+    bool ready; /* the producer has an epoch, and the leadership is confirmed */
     struct broker_queue together, alone;
     /* Steps whose next attempt goes alone, by a hash of their ids.  A collision costs only time. */
     uint32_t failed_steps[FAILED_STEPS_NR];
@@ -68,8 +64,7 @@ bool fence_test(struct producer *p, const struct link_target *target, uint64_t d
     const int timeout_ms = deadline_ms > now_ms ? (int)MIN(deadline_ms - now_ms, INT_MAX) : 1;
     if (request_epoch(p, target, timeout_ms, cause) == EPOCH_GRANTED)
         return true;
-    if (warning[0] == 0 || target->requires_fence)
-        memcpy(warning, cause, strlen(cause) + 1);
+    memcpy(warning, cause, strlen(cause) + 1);
     return false;
 }
 
@@ -82,23 +77,13 @@ static void finish_all(struct broker_queue *queue, enum broker_outcome outcome, 
 }
 
 /* The executor repeats the requests that the fence has held back. */
-static enum fence_result give_up_epoch(struct fence *f, enum epoch epoch, const char *cause)
+static enum fence_result give_up_epoch(struct fence *f, const char *cause)
 {
     finish_all(&f->together, BROKER_REFUSED, cause);
     finish_all(&f->alone, BROKER_REFUSED, cause);
-    if (epoch == EPOCH_REFUSED)
-        producer_close(&f->producer);
-    if (f->target->requires_fence) {
-        for (struct broker_request *request; (request = link_take(f->link)) != NULL;)
-            link_finish(request, BROKER_REFUSED, cause);
-        return FENCE_FAILED;
-    }
-    if (f->retry_ms == 0 && !link_confirm_leadership(f->link)) /* the process may have been paused */
-        return FENCE_FAILED;
-    f->retry_ms = link_now_ms() + (epoch == EPOCH_REFUSED ? REFUSED_RETRY_MS : PENDING_RETRY_MS);
-    link_note_error(f->link, "%s", "");
-    link_set_warning(f->link, cause);
-    return FENCE_UNAVAILABLE;
+    for (struct broker_request *request; (request = link_take(f->link)) != NULL;)
+        link_finish(request, BROKER_REFUSED, cause);
+    return FENCE_FAILED;
 }
 
 /* The first confirmation only keeps a former leader from disturbing its successor. */
@@ -111,28 +96,21 @@ static bool connect_producer(struct fence *f)
 static enum fence_result obtain_epoch(struct fence *f)
 {
     char cause[BROKERS_ERROR_BYTES_MAX];
-    if (link_now_ms() < f->retry_ms)
-        return FENCE_UNAVAILABLE;
-    if (f->producer.kafka == NULL && !connect_producer(f))
+    if (!connect_producer(f))
         return FENCE_FAILED;
-    const bool waits = !link_has_warning(f->link);
-    enum epoch epoch = request_epoch(&f->producer, f->target, waits ? SLICE_MS : 1, cause);
-    for (int slice = 1; waits && epoch == EPOCH_PENDING && slice < EPOCH_SLICES; slice++) {
+    enum epoch epoch = request_epoch(&f->producer, f->target, SLICE_MS, cause);
+    for (int slice = 1; epoch == EPOCH_PENDING && slice < EPOCH_SLICES; slice++) {
         if (link_is_stopping(f->link) || !producer_check_connection(&f->producer))
             return FENCE_FAILED;
         link_note_error(f->link, "%s", cause);
         epoch = request_epoch(&f->producer, f->target, SLICE_MS, cause);
     }
-    if (epoch == EPOCH_PENDING && !producer_poll(&f->producer, 0))
-        epoch = EPOCH_REFUSED;
     if (epoch != EPOCH_GRANTED)
-        return give_up_epoch(f, epoch, cause);
+        return give_up_epoch(f, cause);
     if (!link_confirm_leadership(f->link))
         return FENCE_FAILED;
     link_note_error(f->link, "%s", "");
-    link_set_warning(f->link, "");
     f->ready = true;
-    f->retry_ms = 0;
     return FENCE_BUSY;
 }
 
@@ -321,8 +299,6 @@ struct fence *fence_open(struct link *link, const struct link_target *target)
 
 void fence_close(struct fence *f)
 {
-    if (f == NULL)
-        return;
     finish_all(&f->together, BROKER_UNREACHABLE, NULL);
     finish_all(&f->alone, BROKER_UNREACHABLE, NULL);
     producer_close(&f->producer);

@@ -18,13 +18,12 @@ struct fence;
 
 enum fence_result {
     FENCE_IDLE,
-    FENCE_BUSY,        /* call again without waiting */
-    FENCE_UNAVAILABLE, /* publish the link's requests without a transaction; the link has a warning */
-    FENCE_FAILED       /* the session ends, and the error is noted */
+    FENCE_BUSY,  /* call again without waiting */
+    FENCE_FAILED /* the session ends, and the error is noted */
 };
 
 struct fence *fence_open(struct link *link, const struct link_target *target);
-/* Finishes the requests that it has taken.  `fence` may be NULL. */
+/* Finishes the requests that it has taken. */
 void fence_close(struct fence *fence);
 /* Obtain the epoch if need be, and publish requests of the link.  Blocks for a bounded time. */
 enum fence_result fence_publish(struct fence *fence);

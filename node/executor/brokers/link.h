@@ -39,7 +39,6 @@ struct link_target {
     struct conn_target conn; /* `database` is the virtual host */
     char sasl[16];
     char transactional_id[RESOURCE_NAME_BYTES_MAX + 48]; /* of Kafka; "": no transactions */
-    bool requires_fence;                                 /* publish nothing without them */
     const char *cert_file, *key_file;
     const struct networks *networks;
     int wake_fd; /* an eventfd; writing to it ends link_wait() */
@@ -66,9 +65,8 @@ bool link_is_stopping(struct link *link);
 bool link_is_abandoned(const struct broker_request *request);
 /* Wait until a majority confirms that this node leads.  False: the error is noted. */
 bool link_confirm_leadership(struct link *link);
-/* A lasting condition, which is logged when it begins; "" ends it.  It outlives the connection. */
+/* A lasting condition, which is logged once for the link. */
 void link_set_warning(struct link *link, const char *text);
-bool link_has_warning(struct link *link);
 /* ANY THREAD: the latest trouble with the connection, which explains failures and timeouts. */
 void link_note_error(struct link *link, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* That trouble continues. */
