@@ -140,6 +140,7 @@ const char *broker_call(struct call *c, const struct sm_work *work, uint32_t tim
 {
     const struct executor_config *config = &c->ex->config;
     struct broker_message message = {.tombstone = work->content.tombstone,
+                                     .is_retry = work->attempt > 0,
                                      .is_step = call_is_broker_step(work)};
     struct sm_resource resource;
     if (config->publish == NULL || !broker_url_parse(work->url, &message.url))

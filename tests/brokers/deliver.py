@@ -420,6 +420,35 @@ class RabbitMqCases(Cases):
         self.await_delivery("n1")
         assert {message.value for message in self.broker.read("picky")} == {b"1", b"2"}
 
+    def case_forbidden_routing_key(self):
+        """A pause of the calls makes the messages share a channel, in each round."""
+        def send_round(number):
+            orders = [f"order-{number}-{position}" for position in range(20)]
+            self.cluster.call("POST", "/calls/pause", rule)
+            for xid in orders:
+                if xid in orders[7::7]:
+                    refunds.append(f"refund-{len(refunds)}")
+                    self.send(refunds[-1], "rabbitmq://events/shop/refund.created", orderingKey=refunds[-1])
+                self.send(xid, self.locate("shop"), orderingKey=xid)
+            self.send(f"huge-{number}", self.locate("shop"), os.urandom(SIZE_LIMIT).hex() if number == 1 else 0)
+            self.cluster.call("POST", "/calls/resume", rule)
+            self.await_delivery(*orders)
+            assert not any("closed the channel" in self.show(xid)["lastError"] for xid in orders)
+            for xid in refunds:
+                self.await_error(xid, "access to topic 'refund.created'")
+            arrived = [message.headers["Assent-Xid"] for message in self.broker.read("shop")]
+            return {arrived.count(xid) for xid in orders}
+
+        refunds, rule = [], {"prefix": "rabbitmq://events/shop", "by": "me", "reason": "test"}
+        self.broker.create_queue("shop", "shop")
+        self.broker.run_ctl("set_topic_permissions", "assent", "shop", r"^order\.", ".*")
+        assert send_round(1) <= {1, 2}
+        self.await_error("huge-1", self.OVERSIZED)
+        assert send_round(2) == {1}, "retries and a routing key that was refused before disturb no other message"
+        self.cluster.call("POST", "/transaction/huge-1/skip", {"branch": "01", "by": "me", "reason": "test"})
+        self.broker.run_ctl("clear_topic_permissions", "assent", "shop")
+        self.await_delivery(*refunds)
+
     def case_properties(self):
         self.create("properties")
         query = "?type=Order%20created&correlation_id=c%267&reply_to=replies&priority=5&expiration=600000"

@@ -300,6 +300,9 @@ class RabbitMq(Broker):
     def responds(self):
         return True  # it listens last
 
+    def run_ctl(self, *arguments):
+        subprocess.run([Path(RABBITMQ).with_name("rabbitmqctl"), "-q", *arguments], env=self.env, check=True)
+
     def connect(self):
         return self.pika.BlockingConnection(self.pika.URLParameters(
             f"{self.url}?heartbeat=0&socket_timeout={PATIENCE_S}&stack_timeout={PATIENCE_S}"))

@@ -41,7 +41,8 @@ struct broker_message {
     struct broker_url url;
     char step_id[BROKER_ID_SIZE]; /* equal in the attempts of one step, and only there */
     bool has_key, tombstone;
-    bool is_step; /* of a saga: its consumer's guard makes a late copy harmless, so it needs no fence */
+    bool is_retry; /* an earlier attempt has failed */
+    bool is_step;  /* of a saga: its consumer's guard makes a late copy harmless, so it needs no fence */
     struct assent_bytes key;
     struct assent_bytes id; /* the value of its header `id` */
     struct assent_bytes body;

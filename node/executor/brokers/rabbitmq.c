@@ -1,9 +1,10 @@
 /* Publishes to RabbitMQ with librabbitmq: persistent, mandatory messages with publisher confirms.
  *
- * The broker reports an unknown exchange or a missing permission by closing the channel, which fails all that
- * is unconfirmed on it.  Each exchange therefore has its own channel.  A message that no queue takes is
- * returned, and then confirmed like any other.  An exchange of the delayed message plugin also returns each
- * message that it stores for later, so for a message with a delay the type of its exchange decides. */
+ * The broker reports an unknown exchange or a missing permission by closing the channel, which interrupts all
+ * that is unconfirmed on it.  Each exchange therefore has its own channel, and so has each message that may
+ * be the cause (rabbitmq_suspects.h).  A message that no queue takes is returned, and then confirmed like any
+ * other.  An exchange of the delayed message plugin also returns each message that it stores for later, so
+ * for a message with a delay the type of its exchange decides. */
 #if __has_include(<rabbitmq-c/amqp.h>) /* since 0.12, which deprecates the old names */
 #include <rabbitmq-c/amqp.h>
 #include <rabbitmq-c/ssl_socket.h>
@@ -23,7 +24,7 @@
 #include "common/call/url.h"
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
-#include "node/executor/brokers/link.h"
+#include "node/executor/brokers/rabbitmq_suspects.h"
 #include "node/executor/transport/networks.h"
 
 #define CHANNELS    64
@@ -45,6 +46,7 @@ enum exchange_type {
 struct channel {
     enum exchange_type type;
     bool open;
+    bool has_suspect; /* its latest message is one */
     char exchange[BROKER_NAME_BYTES_MAX + 1];
     uint64_t last_tag;
     struct broker_queue unconfirmed;              /* in the order of their tags */
@@ -61,6 +63,7 @@ struct connection {
     bool blocked;          /* by a resource alarm; the error is noted */
     uint64_t unblocked_ms;
     struct channel channels[CHANNELS]; /* channel n is at n - 1 */
+    struct suspects suspects;
 };
 
 static amqp_bytes_t to_amqp(struct assent_bytes bytes)
@@ -240,6 +243,7 @@ static struct connection *open_connection(struct link *link, const struct link_t
     c->target = target;
     for (size_t i = 0; i < CHANNELS; i++)
         TAILQ_INIT(&c->channels[i].unconfirmed);
+    TAILQ_INIT(&c->suspects.waiting);
     memcpy(servers, target->conn.servers, sizeof(servers));
     while (rest != NULL)
         if (connect_server(c, strsep(&rest, ","))) {
@@ -250,19 +254,19 @@ static struct connection *open_connection(struct link *link, const struct link_t
     return NULL;
 }
 
-static void fail_channel(struct channel *channel, enum broker_outcome outcome, const char *text)
+static void fail_requests(struct broker_queue *requests)
 {
-    channel->open = false;
-    for (struct broker_request *request; (request = TAILQ_FIRST(&channel->unconfirmed)) != NULL;) {
-        TAILQ_REMOVE(&channel->unconfirmed, request, queue);
-        link_finish(request, outcome, text);
+    for (struct broker_request *request; (request = TAILQ_FIRST(requests)) != NULL;) {
+        TAILQ_REMOVE(requests, request, queue);
+        link_finish(request, BROKER_UNREACHABLE, NULL);
     }
 }
 
 static void close_connection(struct connection *c)
 {
     for (size_t i = 0; i < CHANNELS; i++)
-        fail_channel(&c->channels[i], BROKER_UNREACHABLE, NULL);
+        fail_requests(&c->channels[i].unconfirmed);
+    fail_requests(&c->suspects.waiting);
     disconnect(c);
     free(c);
 }
@@ -282,13 +286,15 @@ static void settle_request(struct broker_request *request, bool acknowledged)
     link_finish(request, text[0] != 0 ? BROKER_REFUSED : BROKER_ACKNOWLEDGED, text);
 }
 
-static void settle_tags(struct channel *channel, uint64_t tag, bool multiple, bool acknowledged)
+static void settle_tags(struct connection *c, struct channel *channel, uint64_t tag, bool multiple,
+                        bool acknowledged)
 {
     for (struct broker_request *next, *request = TAILQ_FIRST(&channel->unconfirmed);
          request != NULL && request->tag <= tag; request = next) {
         next = TAILQ_NEXT(request, queue);
         if (multiple || request->tag == tag) {
             TAILQ_REMOVE(&channel->unconfirmed, request, queue);
+            suspects_clear_route(&c->suspects, &request->message);
             settle_request(request, acknowledged);
         }
     }
@@ -312,10 +318,10 @@ static bool handle_channel_method(struct connection *c, amqp_channel_t number, c
     struct channel *channel = &c->channels[number - 1];
     if (method->id == AMQP_BASIC_ACK_METHOD) {
         const amqp_basic_ack_t *ack = method->decoded;
-        settle_tags(channel, ack->delivery_tag, ack->multiple != 0, true);
+        settle_tags(c, channel, ack->delivery_tag, ack->multiple != 0, true);
     } else if (method->id == AMQP_BASIC_NACK_METHOD) {
         const amqp_basic_nack_t *nack = method->decoded;
-        settle_tags(channel, nack->delivery_tag, nack->multiple != 0, false);
+        settle_tags(c, channel, nack->delivery_tag, nack->multiple != 0, false);
     } else if (method->id == AMQP_BASIC_RETURN_METHOD) {
         const struct assent_bytes key =
             from_amqp(((const amqp_basic_return_t *)method->decoded)->routing_key);
@@ -328,7 +334,8 @@ static bool handle_channel_method(struct connection *c, amqp_channel_t number, c
         char text[BROKERS_ERROR_BYTES_MAX];
         snprintf(text, sizeof(text), "RabbitMQ closed the channel: %.*s", (int)cause.size,
                  (const char *)cause.base);
-        fail_channel(channel, BROKER_REFUSED, text);
+        channel->open = false;
+        suspects_handle_closure(&c->suspects, &channel->unconfirmed, text);
         return check_status(c,
                             amqp_send_method(c->amqp, number, AMQP_CHANNEL_CLOSE_OK_METHOD, &confirmation));
     }
@@ -389,6 +396,8 @@ static amqp_channel_t choose_channel(const struct connection *c, const char *exc
     int closed = 0, idle = 1;
     for (int number = count; number >= 1; number--) {
         const struct channel *channel = &c->channels[number - 1];
+        if (channel->has_suspect && !TAILQ_EMPTY(&channel->unconfirmed))
+            continue;
         if (channel->open && strcmp(channel->exchange, exchange) == 0)
             return (amqp_channel_t)number;
         if (!channel->open)
@@ -397,6 +406,16 @@ static amqp_channel_t choose_channel(const struct connection *c, const char *exc
             idle = number;
     }
     return (amqp_channel_t)(closed != 0 ? closed : idle);
+}
+
+/* For a suspect; 0: all are busy.  It leaves the first channel to the others, unless there is only that. */
+static amqp_channel_t find_idle_channel(const struct connection *c)
+{
+    const int count = count_channels(c) - 1;
+    for (int number = count; number >= 2; number--)
+        if (TAILQ_EMPTY(&c->channels[number - 1].unconfirmed))
+            return (amqp_channel_t)number;
+    return count < 2 && TAILQ_EMPTY(&c->channels[0].unconfirmed) ? 1 : 0;
 }
 
 static bool open_channel(struct connection *c, amqp_channel_t number)
@@ -522,7 +541,7 @@ static size_t fill_properties(const struct broker_message *m, amqp_table_entry_t
     return size;
 }
 
-static bool publish(struct connection *c, struct broker_request *request)
+static bool publish(struct connection *c, struct broker_request *request, amqp_channel_t number)
 {
     const struct broker_message *m = &request->message;
     amqp_table_entry_t entries[CALLER_HEADERS_MAX];
@@ -539,7 +558,6 @@ static bool publish(struct connection *c, struct broker_request *request)
         return true;
     }
     add_url_properties(&given, &properties);
-    const amqp_channel_t number = choose_channel(c, m->url.destination);
     struct channel *channel = &c->channels[number - 1];
     const enum delay delay = find_delay(m);
     if (!channel->open || strcmp(channel->exchange, m->url.destination) != 0)
@@ -564,6 +582,39 @@ static bool publish(struct connection *c, struct broker_request *request)
     return open && check_status(c, amqp_basic_publish(c->amqp, number, amqp_cstring_bytes(m->url.destination),
                                                       amqp_cstring_bytes(m->url.routing_key), mandatory, 0,
                                                       &properties, to_amqp(m->body)));
+}
+
+static bool publish_new(struct connection *c, struct broker_request *request)
+{
+    if (suspects_include(&c->suspects, &request->message)) {
+        TAILQ_INSERT_TAIL(&c->suspects.waiting, request, queue);
+        return true;
+    }
+    const amqp_channel_t number = choose_channel(c, request->message.url.destination);
+    c->channels[number - 1].has_suspect = false;
+    return publish(c, request, number);
+}
+
+static bool publish_suspect(struct connection *c, amqp_channel_t number)
+{
+    struct broker_request *request = TAILQ_FIRST(&c->suspects.waiting);
+    TAILQ_REMOVE(&c->suspects.waiting, request, queue);
+    if (link_is_abandoned(request)) {
+        link_finish(request, BROKER_TIMED_OUT, "the message has waited too long for a channel");
+        return true;
+    }
+    c->channels[number - 1].has_suspect = true;
+    return publish(c, request, number);
+}
+
+/* Suspects go last, because each may need a new channel.  False: the session ends. */
+static bool publish_or_wait(struct connection *c)
+{
+    struct broker_request *request = link_take(c->link);
+    if (request != NULL)
+        return publish_new(c, request);
+    const amqp_channel_t idle = TAILQ_EMPTY(&c->suspects.waiting) ? 0 : find_idle_channel(c);
+    return idle != 0 ? publish_suspect(c, idle) : link_wait(c->link, amqp_get_sockfd(c->amqp));
 }
 
 /* A blocked connection stays, because the broker would still read its messages after their retries. */
@@ -591,8 +642,7 @@ static void serve(struct link *link, const struct link_target *target)
     while (read_frames(c) && check_progress(c)) {
         if (c->blocked) /* the error would grow too old to explain a timeout */
             link_refresh_error(link);
-        struct broker_request *request = link_take(link);
-        if (request != NULL ? !publish(c, request) : !link_wait(link, amqp_get_sockfd(c->amqp)))
+        if (!publish_or_wait(c))
             break;
     }
     close_connection(c);
