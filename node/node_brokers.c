@@ -42,6 +42,12 @@ static void warn(void *data, const char *resource, const char *text)
     log_write(&node->logger, LOG_WARNING, "broker_delivery_weakened", "resource=%s why=%s", resource, text);
 }
 
+static void report_login_failure(void *data, const char *resource, const char *text)
+{
+    struct node *node = data;
+    log_write(&node->logger, LOG_WARNING, "broker_login_failed", "resource=%s why=%s", resource, text);
+}
+
 struct brokers *node_open_brokers(struct node *node)
 {
     const struct config *c = node->config;
@@ -55,5 +61,6 @@ struct brokers *node_open_brokers(struct node *node)
         .get_cluster_tag = get_cluster_tag,
         .check_leadership = check_leadership,
         .warn = warn,
+        .report_login_failure = report_login_failure,
     });
 }

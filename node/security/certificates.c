@@ -11,10 +11,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 
 #include "common/tls/tls_identity.h"
+#include "node/base/file_stamp.h"
 #include "node/replica/context.h"
 #include "node/security/tls_sessions.h"
 
@@ -23,10 +23,7 @@
 
 /* By what a changed file is known. */
 struct stamps {
-    struct {
-        uint64_t device, inode, size;
-        int64_t changed_s, changed_ns;
-    } of[FILES];
+    struct file_stamp of[FILES];
 };
 
 /* One reading of the files. */
@@ -65,17 +62,8 @@ static void stamps_take(const struct config *config, struct stamps *out)
 {
     const char *const paths[FILES] = {config->tls_cert_file, config->tls_key_file, config->tls_client_ca_file,
                                       config->peer_ca_file};
-    memset(out, 0, sizeof *out);
-    for (int i = 0; i < FILES; i++) {
-        struct stat about;
-        if (paths[i] == NULL || stat(paths[i], &about) != 0)
-            continue;
-        out->of[i].device = about.st_dev;
-        out->of[i].inode = about.st_ino;
-        out->of[i].size = (uint64_t)about.st_size;
-        out->of[i].changed_s = about.st_mtim.tv_sec;
-        out->of[i].changed_ns = about.st_mtim.tv_nsec;
-    }
+    for (int i = 0; i < FILES; i++)
+        out->of[i] = file_stamp_read(paths[i]);
 }
 
 static bool stamps_same(const struct stamps *a, const struct stamps *b)

@@ -257,6 +257,32 @@ class Cases:
         self.register("secure", **self.secure | by_name | {"tls": "require"})
         self.await_test("secure", 200, self.PRODUCT)
 
+    def case_new_credentials(self):
+        """Kafka has a connection for the messages with a key, and one for the others."""
+        def list_connections():
+            peer = f"0100007F:{self.broker.ports[1]:04X}"
+            rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
+            return {row[9] for row in rows if row[2] == peer and row[3] == "01"}  # the inodes of established ones
+
+        def deliver(name):
+            self.send(name, self.locate("rotated", "rotated"))
+            self.send(f"{name}-keyed", self.locate("rotated", "rotated"), orderingKey="rotated")
+            self.await_delivery(name, f"{name}-keyed")
+            return list_connections() - others
+
+        others, password = list_connections(), self.cluster.write_file("rotated-password", PASSWORD)
+        self.create("rotated")
+        self.register("rotated", **self.secure | {"passwordFile": str(password)})
+        deliver("first")
+        self.cluster.write_file("rotated-password", "not yet valid")
+        until(lambda: "broker_login_failed" in self.cluster.find_leader().read_log(), "the leader tries the password")
+        connections = deliver("meanwhile")
+        for file, text in (password, PASSWORD), (self.broker.certificate, self.broker.certificate.read_text()):
+            assert connections
+            file.write_text(text + "\n")
+            until(lambda old=connections: not old & list_connections(), f"the change of {file.name} takes effect")
+            connections = deliver(f"after-{file.stem}")
+
     def case_pause_and_limit(self):
         self.create("paused")
         self.create("flowing")

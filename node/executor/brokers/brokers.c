@@ -20,6 +20,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/descriptors.h"
+#include "node/base/file_stamp.h"
 #include "node/executor/brokers/link.h"
 #include "node/executor/transport/networks.h"
 
@@ -29,6 +30,10 @@
 #define FENCED_IDLE_MS 3600000u
 /* An older error explains no timeout.  librdkafka repeats a lasting one every 30 seconds. */
 #define ERROR_AGE_MS_MAX 60000u
+constexpr uint32_t CREDENTIALS_CHECK_MS = 1000;
+constexpr uint32_t CREDENTIALS_RETRY_MS = 10000; /* after a login with new ones has failed */
+/* How long a link with outdated credentials waits for a moment without requests. */
+constexpr uint32_t DRAIN_MS = 2000;
 
 #ifdef ASSENT_KAFKA
 #define KAFKA_DRIVER &kafka_driver
@@ -60,6 +65,10 @@ bool brokers_has_driver(const char *kind)
 
 enum leadership { LEADERSHIP_UNKNOWN, LEADERSHIP_WANTED, LEADERSHIP_CONFIRMED, LEADERSHIP_DENIED };
 
+struct credentials {
+    struct file_stamp password, ca, cert, key;
+};
+
 struct link {
     struct brokers *brokers;
     const struct broker_driver *driver;
@@ -73,8 +82,14 @@ struct link {
     uint32_t requests; /* that have a callback */
     bool retired;      /* it gets no further requests */
     bool joined;
-    struct broker_queue abandoned; /* by their entry `active` */
-    uint64_t check;                /* of the leadership, for which the thread waits; 0: none */
+    struct broker_queue abandoned;  /* by their entry `active` */
+    uint64_t check;                 /* of the leadership, for which the thread waits; 0: none */
+    struct credentials credentials; /* when the link began */
+    uint64_t credentials_check_ms;  /* when they are compared next */
+    struct credentials tested;      /* newer ones */
+    uint64_t retest_ms;             /* they have failed, and are not tested again before */
+    struct broker_request *login;   /* their test; NULL: none is under way */
+    uint64_t drained_ms;            /* that test has passed, and the link ends by then; 0: it has not */
     /* under the mutex */
     struct broker_queue inbox;
     bool stopping, ended;
@@ -286,6 +301,9 @@ static void retire_link(struct link *link)
 {
     link->retired = true;
     stop_link(link);
+    if (link->login != NULL)
+        brokers_drop(link->login);
+    link->login = NULL;
 }
 
 static void activate_request(struct broker_request *request, uint32_t timeout_ms, brokers_cb cb, void *data)
@@ -340,6 +358,17 @@ static void expire_request(struct broker_request *request)
     cb(data, &(struct broker_response){BROKER_TIMED_OUT, text, ""});
 }
 
+static void check_credentials(struct link *link, uint64_t now_ms);
+
+static bool has_expired(const struct link *link, uint64_t now_ms)
+{
+    const bool is_idle = link->requests == 0 && TAILQ_EMPTY(&link->abandoned);
+    if (link->drained_ms != 0)
+        return is_idle || now_ms >= link->drained_ms;
+    return is_idle &&
+           now_ms - link->used_ms > (link->target.transactional_id[0] != 0 ? FENCED_IDLE_MS : IDLE_MS);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct brokers *brokers = timer->data;
@@ -358,9 +387,10 @@ static void on_tick(uv_timer_t *timer)
         TAILQ_REMOVE(&brokers->active, &position, active);
     }
     LIST_FOREACH (link, &brokers->links, next)
-        if (!link->retired && link->requests == 0 && TAILQ_EMPTY(&link->abandoned) &&
-            now_ms - link->used_ms > (link->target.transactional_id[0] != 0 ? FENCED_IDLE_MS : IDLE_MS))
+        if (!link->retired && has_expired(link, now_ms))
             retire_link(link);
+        else if (!link->retired)
+            check_credentials(link, now_ms);
     if (LIST_EMPTY(&brokers->links))
         uv_timer_stop(timer);
 }
@@ -524,6 +554,41 @@ static bool start_thread(struct link *link)
     return started;
 }
 
+static struct credentials stamp_credentials(const struct link_target *target)
+{
+    struct credentials stamps = {.password = file_stamp_read(target->conn.password_file)};
+    if (strcmp(target->conn.tls, "disable") != 0) {
+        stamps.ca = file_stamp_read(target->conn.ca_file);
+        stamps.cert = file_stamp_read(target->cert_file);
+        stamps.key = file_stamp_read(target->key_file);
+    }
+    return stamps;
+}
+
+static struct link *allocate_link(struct brokers *brokers, const struct broker_driver *driver, bool tests)
+{
+    struct link *link = malloc(sizeof(*link));
+    assert(link != NULL);
+    *link =
+        (struct link){.brokers = brokers, .driver = driver, .tests = tests, .retired = tests, .socket = -1};
+    TAILQ_INIT(&link->inbox);
+    TAILQ_INIT(&link->abandoned);
+    return link;
+}
+
+/* Takes the link on success. */
+[[nodiscard]] static bool start_link(struct link *link)
+{
+    struct brokers *brokers = link->brokers;
+    link->credentials = stamp_credentials(&link->target);
+    if (!start_thread(link))
+        return false;
+    LIST_INSERT_HEAD(&brokers->links, link, next);
+    if (!uv_is_active((uv_handle_t *)&brokers->timer))
+        uv_timer_start(&brokers->timer, on_tick, TICK_MS, TICK_MS);
+    return true;
+}
+
 static struct link *open_link(struct brokers *brokers, const struct sm_resource *resource, bool tests,
                               bool fences, const char **why)
 {
@@ -533,24 +598,57 @@ static struct link *open_link(struct brokers *brokers, const struct sm_resource 
         *why = kind->missing;
         return NULL;
     }
-    struct link *link = malloc(sizeof(*link));
-    assert(link != NULL);
-    *link = (struct link){
-        .brokers = brokers, .driver = kind->driver, .tests = tests, .retired = tests, .socket = -1};
-    TAILQ_INIT(&link->inbox);
-    TAILQ_INIT(&link->abandoned);
+    struct link *link = allocate_link(brokers, kind->driver, tests);
     const bool defined = define_link(link, resource, fences);
-    if (!defined || !start_thread(link)) {
+    if (!defined || !start_link(link)) {
         *why = defined ? "the node has no thread or file descriptor left for a broker"
                        : "the address of the broker or the name of a file is too long";
         free(link);
         return NULL;
     }
-    LIST_INSERT_HEAD(&brokers->links, link, next);
-    if (!uv_is_active((uv_handle_t *)&brokers->timer))
-        uv_timer_start(&brokers->timer, on_tick, TICK_MS, TICK_MS);
     return link;
 }
+
+/* ---- new credentials ----
+ *
+ * librdkafka reconnects with the password and certificates that it began with, and a token in place of a
+ * password expires on an open connection.  So a link is replaced when their files change.  That waits until a
+ * login with them succeeds, because the files may change before the broker does. */
+
+static const struct broker_message no_message; /* of a test */
+
+static void on_login(void *data, const struct broker_response *response)
+{
+    struct link *link = data;
+    const struct brokers_config *config = &link->brokers->config;
+    link->login = NULL;
+    link->retest_ms = uv_now(config->loop) + CREDENTIALS_RETRY_MS;
+    if (response->outcome == BROKER_ACKNOWLEDGED)
+        link->drained_ms = uv_now(config->loop) + DRAIN_MS;
+    else
+        config->report_login_failure(config->data, link->name, response->text);
+}
+
+static void check_credentials(struct link *link, uint64_t now_ms)
+{
+    if (link->login != NULL || link->drained_ms != 0 || now_ms < link->credentials_check_ms)
+        return;
+    link->credentials_check_ms = now_ms + CREDENTIALS_CHECK_MS;
+    const struct credentials current = stamp_credentials(&link->target);
+    if (memcmp(&current, &link->credentials, sizeof(current)) == 0 ||
+        (memcmp(&current, &link->tested, sizeof(current)) == 0 && now_ms < link->retest_ms))
+        return;
+    link->tested = current;
+    struct link *tester = allocate_link(link->brokers, link->driver, true);
+    tester->target = link->target;
+    tester->target.transactional_id[0] = 0; /* it would fence `link` */
+    if (start_link(tester))
+        link->login = submit_request(tester, &no_message, LINK_PATIENCE_MS, on_login, link);
+    else
+        free(tester);
+}
+
+/* ---- the interface ---- */
 
 struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_resource *resource,
                                        const struct broker_message *message, uint32_t timeout_ms,
@@ -583,9 +681,8 @@ struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_
 struct broker_request *brokers_test(struct brokers *brokers, const struct sm_resource *resource,
                                     uint32_t timeout_ms, brokers_cb cb, void *data, const char **why)
 {
-    static const struct broker_message nothing;
     struct link *link = open_link(brokers, resource, true, wants_fence(resource), why);
-    return link != NULL ? submit_request(link, &nothing, timeout_ms, cb, data) : NULL;
+    return link != NULL ? submit_request(link, &no_message, timeout_ms, cb, data) : NULL;
 }
 
 void brokers_stop_publishing(struct brokers *brokers)
@@ -694,9 +791,9 @@ void brokers_close(struct brokers *brokers)
     struct link *link;
     brokers->closing = true;
     uv_timer_stop(&brokers->timer);
-    while (!TAILQ_EMPTY(&brokers->active))
-        brokers_drop(TAILQ_FIRST(&brokers->active)); /* NOLINT(clang-analyzer-unix.Malloc): it unlinks */
     LIST_FOREACH (link, &brokers->links, next)
         retire_link(link);
+    while (!TAILQ_EMPTY(&brokers->active))
+        brokers_drop(TAILQ_FIRST(&brokers->active)); /* NOLINT(clang-analyzer-unix.Malloc): it unlinks */
     uv_async_send(&brokers->async);
 }

@@ -1,7 +1,8 @@
 /* Publishes messages to registered Kafka and RabbitMQ brokers.
  *
  * Each broker in use has a link (link.h): a thread that owns the connection, so no client library runs on the
- * event loop.  A link begins with the first message, and ends when it is idle or the registration changes.
+ * event loop.  A link begins with the first message, and ends when it is idle or when the registration, the
+ * password or a certificate changes.
  * Kafka's messages with a key have a second link, which publishes in transactions (kafka_fence.h).
  * Nothing is kept for later: a message that the broker has not acknowledged is an error, and the executor
  * repeats the call.
@@ -62,6 +63,8 @@ struct brokers_config {
     /* Ask a majority whether this node leads.  brokers_report_leadership() takes the response. */
     void (*check_leadership)(void *data, uint64_t check);
     void (*warn)(void *data, const char *resource, const char *text);
+    /* The file of a password or certificate has changed, and a login with it has failed. */
+    void (*report_login_failure)(void *data, const char *resource, const char *text);
 };
 
 /* Does this build have the client library for that kind of broker? */

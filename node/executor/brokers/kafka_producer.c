@@ -1,8 +1,7 @@
 /* An idempotent producer whose records all in-sync replicas acknowledge.
  *
  * librdkafka reconnects by itself, for ever and without a word to the messages that wait.  So when no broker
- * is left, the producer is closed and its messages fail with the cause.  The next one reads the password
- * and the certificates again. */
+ * is left, the producer is closed and its messages fail with the cause. */
 #include "node/executor/brokers/kafka_producer.h"
 
 #include <errno.h>

@@ -6,14 +6,14 @@
 #include <openssl/ssl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/curl_pem.h"
+#include "node/base/file_stamp.h"
 
 struct trust {
-    char *file, *directory; /* empty: none */
-    struct stat loaded;     /* of `file` */
-    X509_STORE *store;      /* NULL: not loaded */
+    char *file, *directory;   /* empty: none */
+    struct file_stamp loaded; /* of `file` */
+    X509_STORE *store;        /* NULL: not loaded */
 };
 
 struct trust *trust_new(const char *file)
@@ -45,12 +45,6 @@ void trust_free(struct trust *t)
     free(t->file);
     free(t->directory);
     free(t);
-}
-
-static bool is_same_file(const struct stat *a, const struct stat *b)
-{
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
-           a->st_ctim.tv_sec == b->st_ctim.tv_sec && a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
 }
 
 /* As X509_STORE_load_file(), but for a file as any editor has saved it. */
@@ -88,10 +82,8 @@ static X509_STORE *load_store(const struct trust *t)
 
 bool trust_apply(struct trust *t, void *ssl_ctx)
 {
-    struct stat now = {0};
-    if (t->file[0] != 0 && stat(t->file, &now) != 0)
-        return false;
-    if (t->store == NULL || !is_same_file(&now, &t->loaded)) {
+    const struct file_stamp now = file_stamp_read(t->file);
+    if (t->store == NULL || memcmp(&now, &t->loaded, sizeof(now)) != 0) {
         X509_STORE_free(t->store); /* open connections hold their own references */
         t->store = load_store(t);
         t->loaded = now;
