@@ -159,7 +159,8 @@ static void call_finished(struct call *c, enum sm_outcome outcome, const char *e
  *
  * DTM finds the words anywhere in the body, also inside others; in native style they must be what the answer
  * says (call_outcome.h), because data may hold them.  In native style confirm and cancel know only success
- * and error: they must succeed in the end. */
+ * and error: they must succeed in the end.  A message is delivered once it is accepted, so its 202 counts as
+ * 200. */
 static enum sm_outcome classify_dtm(const struct caller_call *http, int status, bool *unreadable)
 {
     if (status == 425 || caller_answer_has(http, CALLER_WORD_ONGOING))
@@ -202,7 +203,8 @@ static enum sm_outcome classify_native(const struct call *c, int status, bool *u
 {
     const bool must_succeed = c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL;
     const enum call_outcome word = must_succeed ? CALL_SUCCESS : find_word(c->http);
-    const enum call_outcome outcome = call_outcome_classify(status, word, must_succeed);
+    const enum call_outcome outcome =
+        call_outcome_classify(c->delivers_message && status == 202 ? 200 : status, word, must_succeed);
     *unreadable = word == CALL_ERROR && outcome == CALL_ERROR;
     const bool decides = outcome == CALL_SUCCESS || (outcome == CALL_FAILURE && c->op == SM_OP_QUERY);
     if (decides && c->is_step &&
@@ -367,10 +369,11 @@ static void take_response(struct call *c, int status, const char *error)
         if (c->keeps_result)
             call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
+        const bool is_accepted = status == 202 && !unreadable && !c->delivers_message;
         const char *cause =
-            has_page                       ? "the response is an HTML page, which does not count as success: "
-            : status == 202 && !unreadable ? "the work counts as unfinished until a call gets 200: "
-            : !unreadable                  ? ""
+            has_page      ? "the response is an HTML page, which does not count as success: "
+            : is_accepted ? "the work counts as unfinished until a call gets 200: "
+            : !unreadable ? ""
             : has_nul ? "the response has a NUL byte, as UTF-16 does, so its outcome is unknown; send UTF-8: "
             : c->is_step ? "the response is not that of a step's callback; check the service's URL: "
             : caller_answer_size(http) > CALLER_BODY_MAX
@@ -476,6 +479,8 @@ static const char *service_call(struct call *c, const struct sm_work *work, char
     c->prepares = work->prepared_id.size > 0 && c->ex->config.databases != NULL;
     c->keeps_result = work->keep_result;
     c->undoes_success = work->action_succeeded && work->style == SM_STYLE_NATIVE;
+    c->delivers_message = work->op == SM_OP_ACTION && work->style == SM_STYLE_NATIVE &&
+                          bytes_equal(work->mode, bytes_of("MESSAGE"));
     c->is_step = work->signing_key.size > 0;
     c->ordinal = work->ordinal;
     c->jsonrpc = form.jsonrpc;

@@ -76,6 +76,7 @@ struct call {
     struct broker_request *broker;
     struct discovery_call *discovered; /* instead of `http`, for a service URL */
     bool undoes_success;               /* a compensation whose action has succeeded */
+    bool delivers_message;             /* a message's step, whose receiver need only accept it */
     bool is_step;                      /* a callback of a declared step */
     bool awaits_consumer;              /* a saga's step at a broker, whose confirmation only accepts it */
     bool keeps_result;                 /* its response is a step result */

@@ -159,6 +159,18 @@ static void the_error_explains_why_202_is_repeated(void **state)
                         "the work counts as unfinished until a call gets 200: HTTP 202");
 }
 
+static void a_message_is_delivered_by_202_except_in_dtms_style(void **state)
+{
+    static const char message[] =
+        "{'xid':'%s','style':%d,'steps':[{'actionUrl':'http://127.0.0.1:%u/status/202'}]}";
+    struct world *w = *state;
+    world_executor(w, (struct executor_config){0});
+    world_run(w, COMMAND_MESSAGE_SUBMIT, message, "native", SM_STYLE_NATIVE, w->p.port);
+    assert_int_equal(outcome(w, "native"), SM_OUTCOME_SUCCESS);
+    world_run(w, COMMAND_MESSAGE_SUBMIT, message, "dtm", SM_STYLE_DTM, w->p.port);
+    assert_int_equal(outcome(w, "dtm"), SM_OUTCOME_ERROR);
+}
+
 static void confirm_knows_success_and_error_alone(void **state)
 {
     struct world *w = *state;
@@ -621,6 +633,7 @@ int main(void)
         T(an_unfinished_answer_does_not_lengthen_the_wait),
         T(retry_after_is_honoured),
         T(the_error_explains_why_202_is_repeated),
+        T(a_message_is_delivered_by_202_except_in_dtms_style),
         T(confirm_knows_success_and_error_alone),
         T(a_dtm_call_on_the_wire),
         T(a_redirect_of_dtm_loses_body_and_parameters),
