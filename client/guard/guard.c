@@ -189,8 +189,9 @@ const char *assent_guard_verdict_name(enum assent_guard_verdict verdict)
         [ASSENT_GUARD_EMPTY] = "EMPTY",       [ASSENT_GUARD_LATE] = "LATE",
         [ASSENT_GUARD_STALE] = "STALE",       [ASSENT_GUARD_NO_TRY] = "NO_TRY",
         [ASSENT_GUARD_CONFLICT] = "CONFLICT", [ASSENT_GUARD_REFUSED] = "REFUSED",
+        [ASSENT_GUARD_MISSING] = "MISSING",
     };
-    bool known = verdict >= ASSENT_GUARD_RUN && verdict <= ASSENT_GUARD_REFUSED;
+    bool known = verdict >= ASSENT_GUARD_RUN && verdict <= ASSENT_GUARD_MISSING;
     return known ? names[verdict] : "UNKNOWN";
 }
 
@@ -202,7 +203,7 @@ int assent_guard_http(int rc, const struct assent_guard_result *result)
         rc == ASSENT_NOT_LEADER || rc == ASSENT_NOMEM || rc == ASSENT_NO_SPACE || rc == ASSENT_TIMEOUT)
         return 503;
     if (rc != ASSENT_OK)
-        return 500;
+        return rc == ASSENT_NOT_FOUND && result->verdict == ASSENT_GUARD_MISSING ? 410 : 500;
     if (result->outcome != 0)
         return result->outcome == ASSENT_GUARD_COMMITTED ? 200
                : result->outcome == ASSENT_GUARD_ABORTED ? 409
@@ -305,7 +306,9 @@ int assent_guard_enter(const struct assent_guard_store *store, void *db, struct 
         result->verdict = 0;
         rc = enter_plain(store, db, &row, result);
     }
-    scope_check_verdict(call, result->verdict);
+    /* An action may enter less often than its compensation, so only the first row must exist. */
+    if (rc == ASSENT_OK && result->verdict == ASSENT_GUARD_EMPTY && call->action_succeeded && call->uses == 0)
+        rc = scope_report_missing_row(result);
     /* After an error the whole transaction is rolled back: the next attempt counts from
      * the start. */
     call->uses = rc == ASSENT_OK ? call->uses + 1 : 0;
@@ -422,8 +425,8 @@ int assent_guard_rows_enter(struct scope_rows *rows, struct assent_guard_result 
     result->verdict = class == ASSENT_GUARD_CLASS_TRY       ? ASSENT_GUARD_RUN
                       : class == ASSENT_GUARD_CLASS_CONFIRM ? ASSENT_GUARD_NO_TRY
                                                             : ASSENT_GUARD_EMPTY;
-    scope_check_verdict(call, result->verdict);
-    return ASSENT_OK;
+    return result->verdict == ASSENT_GUARD_EMPTY && call->action_succeeded ? scope_report_missing_row(result)
+                                                                           : ASSENT_OK;
 }
 
 int assent_guard_branch(const struct assent_guard_store *store, void *db,

@@ -49,8 +49,8 @@
     "end\n"
 
 /* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  Further ARGV: "1" if there
- * is an origin, the caller's argument.  An undo without its forward call leaves both rows, so that the
- * forward call finds `rollback`. */
+ * is an origin and "2" if its row must exist, the caller's argument.  An undo without its forward call leaves
+ * both rows, so that the forward call finds `rollback`. */
 #define BARRIER_HEAD                                                                                         \
     BARRIER_SCRIPT                                                                                           \
     "local own, own_key = find(KEYS[1])\n"                                                                   \
@@ -58,8 +58,9 @@
     "if not own and KEYS[4] ~= KEYS[1] then own, earlier_key = find(KEYS[4]) end\n"                          \
     "if own == 'rollback' then return 'LATE' end\n"                                                          \
     "if own then return 'DUPLICATE' end\n"                                                                   \
-    "if ARGV[3] == '1' then\n"                                                                               \
+    "if ARGV[3] ~= '0' then\n"                                                                               \
     "  local origin, origin_key = find(KEYS[2])\n"                                                           \
+    "  if not origin and ARGV[3] == '2' then return 'MISSING' end\n"                                         \
     "  if not origin then mark(own_key) bar(origin_key) return 'EMPTY' end\n"                                \
     "end\n"
 static const char script_head[] = BARRIER_HEAD EFFECT_SCRIPT;
@@ -88,8 +89,8 @@ static const char prepared_script[] =
 /* The guard row, found by the rules of scope.c.  KEYS: the plain row, the scoped row (the same for a
  * call without a scope), the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel), token, ttl (0:
  * none), the token of the begin, the owner, the caller's argument, then the verdicts for a row in
- * state 1, 2, 3 and 4, and the attempt.  Tokens are compared as decimal texts, because Lua's numbers are
- * exact up to 2^53 only.
+ * state 1, 2, 3 and 4, the attempt, and "1" if the action has succeeded.  Tokens are compared as decimal
+ * texts, because Lua's numbers are exact up to 2^53 only.
  *
  * Ids with a colon can give two branches the same plain key.  Such a row names its owner, the branch, and any
  * other branch appends its name to the key.
@@ -125,6 +126,7 @@ static const char prepared_script[] =
     "end\n"
 static const char branch_head[] =
     ROW_SCRIPT "if not state and ARGV[1] == '1' then return 'NO_TRY' end\n"
+               "if not state and ARGV[1] == '2' and ARGV[12] == '1' then return 'MISSING' end\n"
                "if not state and ARGV[1] == '2' then put('4') return 'EMPTY' end\n"
                "if state and ARGV[2] ~= '0' and older(ARGV[2], seen) then return 'STALE' end\n"
                "local refused = redis.call('HMGET', own_key, 'refused', 'attempt')\n"
@@ -262,10 +264,13 @@ static int verdict_of(const struct assent_guard_call *call, const char *word,
                                "refuse, or nothing to succeed");
         word = "RUN";
     }
+    if (strcmp(word, "MISSING") == 0)
+        return scope_report_missing_row(result);
     for (int v = ASSENT_GUARD_RUN; v <= ASSENT_GUARD_REFUSED; v++) {
         if (strcmp(word, assent_guard_verdict_name((enum assent_guard_verdict)v)) == 0) {
             result->verdict = (enum assent_guard_verdict)v;
-            scope_check_verdict(call, result->verdict);
+            if (v == ASSENT_GUARD_REFUSED)
+                scope_check_refusal(call);
             return ASSENT_OK;
         }
     }
@@ -301,8 +306,8 @@ static int enter_barrier(redisContext *redis, struct assent_guard_call *call, co
     key_make(earlier, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *args[ARGUMENTS_MAX] = {
-        "4", own, other, key, earlier, ttl, get_owner(call, '-'), origin != NULL ? "1" : "0", arg};
+    const char *undoes = origin == NULL ? "0" : call->action_succeeded && use == 1 ? "2" : "1";
+    const char *args[ARGUMENTS_MAX] = {"4", own, other, key, earlier, ttl, get_owner(call, '-'), undoes, arg};
     int rc = eval(redis, (const char *[]){head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
         rc = verdict_of(call, word, result);
@@ -402,6 +407,7 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
         args[9 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
     snprintf(attempt, sizeof attempt, "%" PRIu32, call->attempt);
     args[10 + ASSENT_GUARD_TOMBSTONE] = attempt;
+    args[11 + ASSENT_GUARD_TOMBSTONE] = call->action_succeeded ? "1" : "0";
     rc = eval(redis, (const char *[]){branch_head, lua, branch_tail}, args, word, result);
     return rc == ASSENT_OK ? verdict_of(call, word, result) : rc;
 }

@@ -123,7 +123,7 @@ int assent_guard_run(const struct assent_guard_store *store, assent_guard_execut
     if (rc == ASSENT_OK)
         rc = result->verdict == ASSENT_GUARD_RUN ? perform_work(&run, work, data, result)
                                                  : end_transaction(&run, ASSENT_OK, result);
-    if (rc != ASSENT_OK)
+    if (rc != ASSENT_OK && result->verdict != ASSENT_GUARD_MISSING)
         result->verdict = 0;
     return rc;
 }

@@ -17,7 +17,8 @@
  * 4. Otherwise give the scoped row the first state.
  * 5. If the branch had no state before this call, the verdict is RUN for a try, EMPTY for a cancel and NO_TRY
  *    for a confirm.  Otherwise it is that of assent_guard_verdict_of().  Store the new state where the old
- *    one was, and the largest token in the scoped row. */
+ *    one was, and the largest token in the scoped row.  In place of EMPTY, a compensation whose action has
+ *    succeeded gets MISSING and is rolled back. */
 #ifndef GUARD_SCOPE_H
 #define GUARD_SCOPE_H
 
@@ -43,16 +44,14 @@ static inline void scope_check_refusal(const struct assent_guard_call *call)
                            "the transaction waits: refuse only in a saga's action or a try");
 }
 
-static inline void scope_check_verdict(const struct assent_guard_call *call,
-                                       enum assent_guard_verdict verdict)
+/* An error, so that the caller rolls back.  A tombstone would let a repetition of the call succeed. */
+static inline int scope_report_missing_row(struct assent_guard_result *result)
 {
-    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
-    if (verdict == ASSENT_GUARD_REFUSED)
-        scope_check_refusal(call);
-    if (verdict == ASSENT_GUARD_EMPTY && call->action_succeeded)
-        warning_print_once(&has_warned, call->gid, call->branch,
-                           "the guard skips this compensation, although its action has succeeded: guard the "
-                           "action in the same table, and keep its row until the transaction has ended");
+    result->verdict = ASSENT_GUARD_MISSING;
+    (void)snprintf(result->detail, sizeof result->detail,
+                   "the action has succeeded, but the guard has no record of it: guard the action in the "
+                   "same table, and keep its row until the transaction has ended");
+    return ASSENT_NOT_FOUND;
 }
 
 static inline struct assent_bytes scope_xid(const struct assent_guard_call *call)

@@ -49,6 +49,7 @@
  *   ASSENT_UNKNOWN_OUTCOME  The connection was lost when the change may have been made already.
  *                           Call again: the guard recognises a repetition.
  *   ASSENT_NOT_FOUND        The table does not exist.  Make it with assent_guard_*_create().
+ *                           Or, with the verdict ASSENT_GUARD_MISSING, the action's row is gone.
  *   ASSENT_NOT_LEADER       A read-only replica answered.
  *   ASSENT_FOREIGN          The database refuses this user.
  *   ASSENT_IO               The database reports a fault that this version does not know, or
@@ -136,6 +137,8 @@ enum assent_guard_verdict {
     ASSENT_GUARD_NO_TRY,    /* confirm without a try: skip, refuse (guard row) */
     ASSENT_GUARD_CONFLICT,  /* confirm after cancel, or cancel after confirm: skip, refuse, alarm somebody */
     ASSENT_GUARD_REFUSED,   /* the effect itself refused: balance too low */
+    /* With ASSENT_NOT_FOUND: a compensation finds no row, although its action has succeeded.  Roll back. */
+    ASSENT_GUARD_MISSING,
 };
 enum assent_guard_outcome {
     ASSENT_GUARD_UNDECIDED = 1, /* a running or prepared transaction holds the row: ask again */
@@ -159,7 +162,7 @@ enum assent_guard_state {
 #define ASSENT_GUARD_CLAIMED 1
 
 struct assent_guard_result {
-    enum assent_guard_verdict verdict; /* set by enter, branch, adjust and eval; 0 after an error */
+    enum assent_guard_verdict verdict; /* set by enter, branch, adjust, eval; after an error 0 or MISSING */
     enum assent_guard_outcome outcome; /* set by outcome and prepared; 0 after an error */
     int native;                        /* the database's own error number; 0: none */
     char sqlstate[6];                  /* "" without one */
@@ -173,6 +176,7 @@ const char *assent_guard_verdict_name(enum assent_guard_verdict verdict);
  *   200            done, or done before
  *   409            refused, or the outcome is ABORTED.  DTM also needs the word FAILURE in
  *                  the body
+ *   410            the verdict is MISSING: the saga goes on, and ends with the outcome HEURISTIC
  *   425            the outcome is UNDECIDED.  DTM also needs the word ONGOING in the body
  *   400, 500, 503  an error: the coordinator calls again */
 int assent_guard_http(int rc, const struct assent_guard_result *result);

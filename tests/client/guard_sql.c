@@ -436,6 +436,36 @@ static void the_guard_row_follows_try_confirm_cancel(void **state)
     assert_int_equal(row(a, "tomb", "confirm", 4), ASSENT_GUARD_CONFLICT);
 }
 
+/* As when the action's row was pruned.  The repetition follows a lost response. */
+static void a_compensation_reports_the_missing_row_of_a_success(void **state)
+{
+    (void)state;
+    const char *script = "+";
+    const long before = sql->number(a, "select balance from account");
+    struct assent_guard_call call = call_of("pruned", "compensate", 3);
+    struct assent_guard_result result;
+    call.action_succeeded = true;
+    for (int attempt = 0; attempt < 2; attempt++) {
+        int rc = sql->run(a, &call, run_script, (void *)&script, &result);
+        assert_int_equal(assent_guard_http(rc, &result), 410);
+        assert_non_null(strstr(result.detail, "the action has succeeded"));
+        sql->exec(a, "begin");
+        rc = sql->enter(a, &call, &result);
+        sql->exec(a, rc == ASSENT_OK ? "commit" : "rollback");
+        assert_int_equal(assent_guard_http(rc, &result), 410);
+    }
+    assert_int_equal(sql->number(a, "select balance from account"), before);
+
+    /* An action that enters the barrier once, and a compensation that enters it twice. */
+    assert_int_equal(barrier(a, "pruned", "action"), ASSENT_GUARD_RUN);
+    sql->exec(a, "begin");
+    assert_int_equal(sql->enter(a, &call, &result), ASSENT_OK);
+    assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
+    assert_int_equal(sql->enter(a, &call, &result), ASSENT_OK);
+    assert_int_equal(result.verdict, ASSENT_GUARD_EMPTY);
+    sql->exec(a, "commit");
+}
+
 static void the_outcome_of_what_never_came_stays_aborted(void **state)
 {
     (void)state;
@@ -647,6 +677,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(a_sender_may_enter_as_an_action),
         CLAIM(a_message_whose_transaction_runs_is_undecided),
         CLAIM(the_guard_row_follows_try_confirm_cancel),
+        CLAIM(a_compensation_reports_the_missing_row_of_a_success),
         CLAIM(work_that_ends_its_transaction_never_counts_as_done),
         CLAIM(work_that_switches_to_another_guard_table_is_rolled_back),
         CLAIM(a_refused_try_runs_again_only_with_a_larger_token),

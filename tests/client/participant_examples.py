@@ -35,7 +35,7 @@ def run_saga(cluster, url, amounts, namespace="", **fields):
 
 
 def run_sagas(cluster, url, database):
-    """Covers what the check does not: refusals, encoded and long ids, and transactions without an incarnation."""
+    """Covers what the check does not: refusals, encoded and long ids, transactions without an incarnation, lost rows."""
     def await_end(xid, namespace=""):
         found = until(lambda: [txn for txn in cluster.call("GET", "/transactions", namespace=namespace)["transactions"]
                                if txn["xid"] == xid and txn["finishedUs"]], f"{xid} ends")
@@ -55,6 +55,15 @@ def run_sagas(cluster, url, database):
         scope = (scope ^ byte) * 0x100000001b3 % 2**64
     assert find_states(f"{xid}\x1f@{scope:016x}") == ["1"]
     assert database.execute("select balance from accounts") == "70"
+
+    xid = cluster.call("POST", "/transaction/saga", {"steps": [
+        {"actionUrl": f"{url}/action", "compensateUrl": f"{url}/compensate", "payload": {"account": "alice", "amount": 5}},
+        {"actionUrl": f"{url}/unknown"}]})["xid"]
+    until(lambda: cluster.call("GET", f"/transaction/{xid}")["branches"][1]["lastError"], "the second step fails")
+    database.execute("delete from assent_branch")
+    cluster.call("POST", "/transaction/rollback", {"xid": xid})
+    assert await_end(xid) == "ROLLED_BACK"
+    assert cluster.call("GET", f"/transaction/{xid}")["outcome"] == "HEURISTIC", "the first step has lost its row"
 
 
 def test_example(command, database, database_url, state_command):

@@ -364,12 +364,15 @@ static void calls_are_read_from_headers(void **state)
     assert_int_equal(assent_guard_call_headers(&call, header_get, none), ASSENT_INVALID);
 }
 
-static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void **state)
+static void a_successful_action_must_have_a_row(void **state)
 {
     static const struct {
         const char *action;
-        bool has_row, warns;
-    } rows[] = {{NULL, false, false}, {"SUCCESS", true, false}, {"SUCCESS", false, true}};
+        bool has_row;
+        const char *verdict;
+        int status;
+    } rows[] = {
+        {NULL, false, "EMPTY", 200}, {"SUCCESS", true, "RUN", 200}, {"SUCCESS", false, "MISSING", 410}};
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const char *pairs[] = {"Assent-Xid", "g",          "Assent-Branch", "01",
@@ -379,10 +382,9 @@ static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void 
         struct assent_guard_call call;
         struct assent_guard_result result;
         assert_int_equal(assent_guard_call_headers(&call, header_get, (void *)pairs), ASSENT_OK);
-        const struct capture capture = capture_stderr();
-        (void)assent_guard_branch(&store, &f, &call, &result);
-        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
-        assert_int_equal(result.verdict, rows[i].has_row ? ASSENT_GUARD_RUN : ASSENT_GUARD_EMPTY);
+        const int rc = assent_guard_branch(&store, &f, &call, &result);
+        assert_int_equal(assent_guard_http(rc, &result), rows[i].status);
+        assert_string_equal(assent_guard_verdict_name(result.verdict), rows[i].verdict);
     }
 }
 
@@ -471,7 +473,7 @@ int main(void)
         cmocka_unit_test(a_lock_waited_for_in_vain_is_undecided),
         cmocka_unit_test(calls_are_read_from_query_strings),
         cmocka_unit_test(calls_are_read_from_headers),
-        cmocka_unit_test(a_skipped_compensation_of_a_successful_action_causes_a_warning),
+        cmocka_unit_test(a_successful_action_must_have_a_row),
         cmocka_unit_test(the_refusal_of_a_call_that_must_succeed_causes_a_warning),
         cmocka_unit_test(an_incarnation_is_checked_and_changes_no_public_member),
         cmocka_unit_test(names_of_tables_cannot_carry_statements),

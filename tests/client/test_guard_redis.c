@@ -402,7 +402,7 @@ static const char *get_compensation_header(void *action, const char *name)
 }
 
 /* As when the action's key has expired. */
-static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void **state)
+static void a_successful_action_must_have_a_key(void **state)
 {
     (void)state;
     for (int has_succeeded = 0; has_succeeded <= 1; has_succeeded++) {
@@ -412,10 +412,12 @@ static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void 
         assert_int_equal(
             assent_guard_call_headers(&call, get_compensation_header, has_succeeded ? "SUCCESS" : NULL),
             ASSENT_OK);
-        const struct capture capture = capture_stderr();
-        (void)assent_guard_redis_branch(a, &call, "", "balance", "", 60, &result);
-        assert_int_equal(restore_stderr(capture) > 0, has_succeeded);
-        assert_int_equal(result.verdict, ASSENT_GUARD_EMPTY);
+        int rc = assent_guard_redis_branch(a, &call, "", "balance", "", 60, &result);
+        assert_int_equal(assent_guard_http(rc, &result), has_succeeded ? 410 : 200);
+        rc = assent_guard_redis_eval(a, &call, "", "balance", "", 60, &result);
+        assert_int_equal(assent_guard_http(rc, &result), has_succeeded ? 410 : 200);
+        assert_int_equal(result.verdict, has_succeeded ? ASSENT_GUARD_MISSING : ASSENT_GUARD_EMPTY);
+        assert_int_equal(number(a, "DBSIZE") == 0, has_succeeded);
     }
 }
 
@@ -557,7 +559,7 @@ int main(void)
         CLAIM(a_try_that_returns_false_causes_one_warning),
         CLAIM(a_refusal_may_be_retried_with_the_same_call),
         CLAIM(an_error_of_a_command_keeps_its_code),
-        CLAIM(a_skipped_compensation_of_a_successful_action_causes_a_warning),
+        CLAIM(a_successful_action_must_have_a_key),
     };
     return run_on_redis(tests, sizeof tests / sizeof tests[0]);
 }

@@ -66,8 +66,9 @@ func createGuardTable(db *sql.DB) error {
 }
 
 type call struct {
-	key, branch string
-	token       int64
+	key, branch     string
+	token           int64
+	actionSucceeded bool
 }
 
 func parseCall(header http.Header) (c call, err error) {
@@ -91,7 +92,7 @@ func parseCall(header http.Header) (c call, err error) {
 		xid = xid[:len(xid)-size]
 	}
 	token, err := strconv.ParseInt("0"+header.Get("Assent-Token"), 10, 64)
-	return call{xid + "\x1f" + scope, ids[2], token}, err
+	return call{xid + "\x1f" + scope, ids[2], token, header.Get("Assent-Action") == "SUCCESS"}, err
 }
 
 // runGuarded runs work at most once for the branch and operation. It returns the HTTP status, which
@@ -111,7 +112,9 @@ func runGuarded(ctx context.Context, db *sql.DB, c call, target int, work func(*
 		return 0, err
 	}
 	row, known := verdicts[state]
-	if calls == 1 {
+	if calls == 1 && c.actionSucceeded {
+		return 410, nil
+	} else if calls == 1 {
 		row = newVerdicts
 	} else if !known {
 		return 0, fmt.Errorf("the guard row has the state %d", state)

@@ -62,6 +62,7 @@ export async function runGuarded(
     await db.query("begin");
     const [row] = (await db.query<{ state: number; token: string; calls: number }>(
         PUT, [...key, FIRST_STATE[target], token])).rows;
+    if (row.calls === 1 && header("assent-action") === "SUCCESS") return end("rollback", 410);
     const verdict = VERDICTS[row.calls === 1 ? "new" : row.state]?.[target - 1];
     if (verdict === undefined) throw new Error(`the guard row has the state ${row.state}`);
     const stored = BigInt(row.token);

@@ -35,6 +35,10 @@ static unsigned run_guarded(struct database *d, struct assent_guard_call *call, 
     if (c != NULL && database_run(d, c, NULL, "begin") == 0)
         rc = database_kind(d) == DATABASE_MARIADB ? assent_guard_mariadb_branch(c, call, &result)
                                                   : assent_guard_pq_branch(c, call, &result);
+    if (result.verdict == ASSENT_GUARD_MISSING) { /* a failover has lost the action */
+        database_release(d, c, database_run(d, c, NULL, "rollback") == 0);
+        return (unsigned)assent_guard_http(rc, &result);
+    }
     enum database_answer answer = rc == ASSENT_OK ? DATABASE_DONE : DATABASE_UNKNOWN;
     if (rc == ASSENT_OK && result.verdict == ASSENT_GUARD_RUN)
         answer = ledger_book(d, c, &entry);
