@@ -16,6 +16,7 @@
 #include "common/codec/command.h"
 #include "common/image.h"
 #include "common/secret_file.h"
+#include "common/temp_folder.h"
 
 #define KEY_BYTES   64
 #define FILE_MAX    (64 * 1024)
@@ -223,10 +224,12 @@ static enum exit_code show_counts(const struct ctl *ctl, const char *path, bool 
 /* Of a back-up that is taken now. */
 static enum exit_code status(const struct ctl *ctl)
 {
-    char path[] = "/tmp/assentctl-key-XXXXXX";
+    char path[PATH_MAX + 32]; /* a truncated name is still too long for mkstemp() */
+    (void)snprintf(path, sizeof path, "%s/assentctl-key-XXXXXX", temp_folder_get());
     int fd = mkstemp(path);
     if (fd < 0) {
-        show_error("%s: %s", path, strerror(errno));
+        show_error("a temporary backup cannot be written: %s; set TMPDIR to another folder than %s",
+                   strerror(errno), temp_folder_get());
         return EXIT_REFUSED;
     }
     (void)close(fd);

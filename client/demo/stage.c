@@ -13,6 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/temp_folder.h"
+
 #define MARGIN    11 /* the time in front of a line */
 #define WIDTH_MIN 40
 
@@ -107,7 +109,7 @@ bool stage_peer_start(struct stage *s, struct peer *p)
 {
     size_t i = (size_t)(p - s->peers), n = 0;
     const char *kind = s->play->peers[i].kind, *name = s->play->peers[i].name, *args[12];
-    char dir[160];
+    char dir[sizeof(s->dir) + 96];
     snprintf(dir, sizeof(dir), "%s/%s", s->dir, name);
     if (strcmp(kind, "application") == 0) {
         args[n++] = "--endpoints", args[n++] = s->o.endpoints;
@@ -126,8 +128,7 @@ bool stage_peer_start(struct stage *s, struct peer *p)
 
 bool stage_peers_start(struct stage *s)
 {
-    const char *tmp = getenv("TMPDIR");
-    snprintf(s->dir, sizeof(s->dir), "%s/assent-demo-XXXXXX", tmp != NULL && strlen(tmp) < 40 ? tmp : "/tmp");
+    snprintf(s->dir, sizeof(s->dir), "%s/assent-demo-XXXXXX", temp_folder_get());
     if (mkdtemp(s->dir) == NULL)
         return claim(s, false, "%s: %s", s->dir, strerror(errno));
     for (size_t i = 0; i < STAGE_PEERS_MAX && s->play->peers[i].kind != NULL; i++) {

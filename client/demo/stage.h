@@ -5,6 +5,7 @@
 #ifndef DEMO_STAGE_H
 #define DEMO_STAGE_H
 
+#include <limits.h>
 #include <sys/types.h>
 
 #include "client/demo/demo.h"
@@ -55,7 +56,7 @@ struct stage {
     struct stage_options o;
     struct endpoints cluster;
     struct peer peers[STAGE_PEERS_MAX];
-    char dir[64];
+    char dir[PATH_MAX];
     char xid[160];
     long long leader_before, leader_after, term_before, term_after;
     uint32_t wrong; /* claims that did not hold */

@@ -19,6 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/temp_folder.h"
+
 static const struct {
     const char *server, *init, *package, *user;
 } programs[] = {
@@ -214,8 +216,8 @@ void guard_server_create(struct guard_server *s, enum guard_server_kind kind)
         find_or_skip(programs[kind].init, programs[kind].package, data);
     if (kind == GUARD_SERVER_MARIADB)
         find_or_skip("my_print_defaults", "mariadb-client-core", data);
-    const char *tmp = getenv("TMPDIR");
-    snprintf(s->dir, sizeof s->dir, "%s/guardXXXXXX", tmp != NULL && strlen(tmp) < 40 ? tmp : "/tmp");
+    const char *tmp = temp_folder_get(); /* the path of a socket must be short */
+    snprintf(s->dir, sizeof s->dir, "%s/guardXXXXXX", strlen(tmp) < 40 ? tmp : "/tmp");
     if (mkdtemp(s->dir) == NULL) {
         perror("mkdtemp");
         exit(1);

@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 import threading
+import unittest.mock
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from nodes import Cluster  # noqa: E402
@@ -249,6 +250,12 @@ def results_are_encrypted_and_survive_a_new_key(w):
     equal(w.api("GET", "/transaction/status/async")["results"], {"charge": PAYMENT})
     counts = json.loads(w.ctl("--json", "key", "status"))
     assert {"key": 2, "texts": 1} in counts, counts
+    with unittest.mock.patch.dict(os.environ, TMPDIR=str(w.folder / ("long" * 30))):
+        refused = Cluster.ctl(w, "key", "status")
+        assert refused.returncode != 0 and os.environ["TMPDIR"] in refused.stderr, refused
+        os.mkdir(os.environ["TMPDIR"])
+        equal(json.loads(w.ctl("--json", "key", "status")), counts)
+        os.rmdir(os.environ["TMPDIR"])  # it is empty again
     load_keys(1)
     status, response = w.request("GET", "/api/v1/transaction/status/rotated", None, None)
     assert status == 504 and "lacks key 2" in str(response), response
