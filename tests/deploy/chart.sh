@@ -42,6 +42,14 @@ expect 'topologySpreadConstraints[0].topologyKey=zone' 1 '^      - topologyKey: 
 expect priorityClassName=high 1 '^      priorityClassName: high$'
 expect nodeAffinity.kept=as-written 1 '^          kept: as-written$'
 expect podLabels.team=pay,podAnnotations.team=pay 2 '^        team: pay$'
+for number in 20270108 0.7 0; do
+    printf 'image: {tag: %s}\nstorage: {size: 21474836480}\n' "$number" >"$work/numbers.yaml"
+    helm template assent deploy/helm/assent -f "$work/numbers.yaml" >"$out"
+    grep -q " image: assent:$number\$" "$out"
+    grep -q '{storage: 21474836480}' "$out"
+done
+expect image.tag=20270108 1 ' image: assent:20270108$'
+expect image.tag=null 1 ' image: assent:[0-9][0-9.]*$'
 for slip in antiAffinity=Required replicaCount=5 storage.storageClass=fast monitoring.enabled=false; do
     helm template assent deploy/helm/assent --set "$slip" 2>&1 | grep -q "don't meet the specifications" ||
         { echo "$slip is accepted"; exit 1; }

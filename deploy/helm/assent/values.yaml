@@ -11,7 +11,7 @@ upgradeWhileUnready: false
 
 image:
   repository: assent
-  tag: ""  # default: the version of the application
+  tag: ""  # default: the version of the application.  Quote a tag such as 1.10 or 007, whose zeros YAML drops.
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 #  - name: registry

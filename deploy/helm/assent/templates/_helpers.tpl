@@ -3,6 +3,15 @@ app.kubernetes.io/name: assent
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- /* A value that may be a number.  Helm reads those of a file as floats, and prints 20270108 as 2.0270108e+07. */}}
+{{- define "assent.text" -}}
+{{ if kindIs "string" . }}{{ . }}{{ else if not (kindIs "invalid" .) }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{- define "assent.image" -}}
+{{ .Values.image.repository }}:{{ include "assent.text" .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
 {{- /* The installed StatefulSet as JSON; empty at the installation and under `helm template`. */}}
 {{- define "assent.installed" -}}
 {{ lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | toJson }}

@@ -78,7 +78,7 @@ spec:
           {{- end }}
       containers:
         - name: assentd
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          image: {{ include "assent.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           # A ConfigMap may add options for one pod, such as --join: docs/how-to/kubernetes.md.
           command:
@@ -193,4 +193,4 @@ spec:
         storageClassName: {{ . }}
         {{- end }}
         resources:
-          requests: {storage: {{ .Values.storage.size }}}
+          requests: {storage: {{ include "assent.text" .Values.storage.size }}}
