@@ -107,6 +107,7 @@ static enum exit_code tell_end(const struct ctl *ctl, bool done, struct answer *
 enum stop_effect {
     STOP_HARMLESS,       /* a ready majority remains, or this node never mattered for it */
     STOP_LOSES_MAJORITY, /* the other ready voters are too few */
+    STOP_UNKNOWN,        /* the node serves, but its certificate or our token is refused */
     STOP_CHANGES_NOTHING /* no majority responds even now, as when the whole cluster stops */
 };
 
@@ -126,11 +127,20 @@ static void probe_voter(const struct ctl *ctl, const json_t *member, struct vote
     api_close(&a);
 }
 
-static enum stop_effect assess_stop(const struct ctl *ctl)
+/* A ready node is part of a majority. */
+static enum stop_effect assess_without_view(const struct ctl *ctl)
 {
     struct answer a;
-    api_get(ctl, ctl->endpoints[0], VIEW, ctl->timeout_ms, &a);
-    const json_t *members = json_object_get(a.data, "nodes"), *id = json_object_get(a.data, "nodeId");
+    probe_health(ctl, ctl->endpoints[0], HEALTH, &a);
+    api_close(&a);
+    return a.code == EXIT_DONE ? STOP_UNKNOWN : STOP_CHANGES_NOTHING;
+}
+
+/* `view` is closed on return, and says why the effect is unknown. */
+static enum stop_effect assess_stop(const struct ctl *ctl, struct answer *view)
+{
+    api_get(ctl, ctl->endpoints[0], VIEW, ctl->timeout_ms, view);
+    const json_t *members = json_object_get(view->data, "nodes"), *id = json_object_get(view->data, "nodeId");
     struct voters count = {0};
     bool votes = false;
     for (size_t i = 0; i < json_array_size(members); i++) {
@@ -143,33 +153,37 @@ static enum stop_effect assess_stop(const struct ctl *ctl)
         else
             probe_voter(ctl, member, &count);
     }
-    api_close(&a);
+    api_close(view);
     const size_t majority = count.all / 2 + 1;
-    if (a.code != EXIT_DONE)
-        return STOP_CHANGES_NOTHING;
+    if (view->code != EXIT_DONE)
+        return assess_without_view(ctl);
     if (!votes || count.all < 3 || count.others_ready >= majority)
         return STOP_HARMLESS;
     return count.others_running + 1 >= majority ? STOP_LOSES_MAJORITY : STOP_CHANGES_NOTHING;
 }
 
-/* False: the node is still needed after `seconds`.  A busy node may miss a probe, so the cluster counts
+/* False: the node may still be needed after `seconds`.  A busy node may miss a probe, so the cluster counts
  * as down only after several in a row. */
 static bool wait_for_majority(const struct ctl *ctl, uint64_t seconds)
 {
     const int64_t until = ctl_now_ms() + (int64_t)seconds * 1000;
-    bool announced = false;
+    enum stop_effect announced = STOP_HARMLESS;
     for (int misses = 0; misses < MISSED_PROBES_MAX; ctl_pause(MAJORITY_POLL_MS)) {
-        const enum stop_effect effect = assess_stop(ctl);
+        struct answer view;
+        const enum stop_effect effect = assess_stop(ctl, &view);
         if (effect == STOP_HARMLESS)
             return true;
         misses = effect == STOP_CHANGES_NOTHING ? misses + 1 : 0;
         if (misses > 0)
             continue;
+        if (effect != announced && effect == STOP_UNKNOWN)
+            show_error("%s may be needed for a majority, but cannot be asked: %s", ctl->endpoints[0],
+                       view.message);
         if (ctl_now_ms() >= until)
             return false;
-        if (!announced)
+        if (effect != announced && effect == STOP_LOSES_MAJORITY)
             show_error("%s is needed for a majority: waiting for another voter", ctl->endpoints[0]);
-        announced = true;
+        announced = effect;
     }
     return true;
 }

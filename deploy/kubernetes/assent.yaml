@@ -145,8 +145,8 @@ spec:
               value: $(POD_NAME).assent-nodes.$(POD_NAMESPACE).svc
             - name: ASSENT_CLUSTER
               value: 1=assent-1.assent-nodes.$(POD_NAMESPACE).svc:9081,2=assent-2.assent-nodes.$(POD_NAMESPACE).svc:9081,3=assent-3.assent-nodes.$(POD_NAMESPACE).svc:9081
-            # For assentctl in this pod.
-            - {name: ASSENT_ENDPOINTS, value: "localhost:8080"}
+            # For assentctl in this pod.  The certificate need not name localhost.
+            - {name: ASSENT_ENDPOINTS, value: "$(ASSENT_HOST):8080"}
             - {name: ASSENT_CA_FILE, value: /etc/assent/ca.pem}
           ports:
             - {name: http, containerPort: 8080}

@@ -162,7 +162,11 @@ class World:
         self.names = {"localhost": "127.0.0.1"}
         self.write_names()
         sh(f"{build}/client/ctl/assentctl", "cert", "init", "--dir", f"{self.dir}/certs", NAMES)
-        files = {"tls.crt": "node-1.pem", "tls.key": "node-1-key.pem", "ca.crt": "ca.pem"}
+        # As from another issuer, which does not add localhost.
+        sh("openssl", "req", "-x509", "-key", f"{self.dir}/certs/node-1-key.pem", "-subj", "/CN=assent",
+           "-CA", f"{self.dir}/certs/ca.pem", "-CAkey", f"{self.dir}/certs/ca-key.pem", "-out", f"{self.dir}/certs/issued.pem",
+           "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=DNS:" + NAMES.replace(",", ",DNS:"))
+        files = {"tls.crt": "issued.pem", "tls.key": "node-1-key.pem", "ca.crt": "ca.pem"}
         self.secrets = {"assent-tls": {k: self.read(f"certs/{name}") for k, name in files.items()},
                         "assent-token": {"admin-token": "0123456789abcdef0123456789abcdef\n"}}
         for command in (f"mount --bind {self.dir}/hosts /etc/hosts", "ip link set lo up", f"ip link add {BRIDGE} type bridge",
@@ -216,6 +220,10 @@ def update_waits_for_an_unready_pod(world: World) -> None:
     assert hook.poll() is None, "the hook lets a second pod stop"
     gives_up = last.run([*last.spec["lifecycle"]["preStop"]["exec"]["command"][:-1], "0"])
     assert gives_up.wait(PATIENCE_S) == 1, "the hook does not report that its wait ran out"
+    misnamed = last.run(["env", "ASSENT_ENDPOINTS=localhost:8080", *last.spec["lifecycle"]["preStop"]["exec"]["command"]])
+    until(lambda: "cannot be asked" in world.read(f"{last.name}/log"), "a hook that cannot verify its node waits too")
+    misnamed.terminate()
+    assert misnamed.wait(PATIENCE_S) == -signal.SIGTERM
     down.start()
     last.stop(hook)
     world.ctl("clock", "tick")

@@ -46,10 +46,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ if index .Values.options "tls-client-ca-file" }}true{{ end }}
 {{- end }}
 
-{{- /* The kubelet has no client certificate. */}}
+{{- /* The kubelet has no client certificate.  A probe verifies no name, and must not depend on DNS. */}}
 {{- define "assent.probe" -}}
 {{- if .mutual -}}
-exec: {command: [assentctl, ready, {{ eq .path "/livez" | ternary "--live" "--probe" }}]}
+exec: {command: [assentctl, --endpoints, "localhost:8080", ready, {{ eq .path "/livez" | ternary "--live" "--probe" }}]}
 {{- else -}}
 httpGet: {path: {{ .path }}, port: http, scheme: {{ .insecure | ternary "HTTP" "HTTPS" }}}
 {{- end }}

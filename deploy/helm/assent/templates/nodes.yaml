@@ -106,8 +106,8 @@ spec:
               value: $(POD_NAME).{{ .Release.Name }}-nodes.$(POD_NAMESPACE).svc
             - name: ASSENT_CLUSTER
               value: {{ include "assent.cluster" . }}
-            # For assentctl in this pod.
-            - {name: ASSENT_ENDPOINTS, value: "localhost:8080"}
+            # For assentctl in this pod.  The certificate need not name localhost.
+            - {name: ASSENT_ENDPOINTS, value: "$(ASSENT_HOST):8080"}
             {{- if not $insecure }}
             - {name: ASSENT_CA_FILE, value: /etc/assent/ca.pem}
             {{- end }}
