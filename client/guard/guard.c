@@ -165,7 +165,10 @@ int assent_guard_call_headers(struct assent_guard_call *call,
     const char *attempt = get(data, "Assent-Attempt"), *action = get(data, "Assent-Action");
     call->action_succeeded = action != NULL && strcmp(action, "SUCCESS") == 0;
     const char *mode = get(data, "Assent-Mode");
-    call->is_message = mode != NULL && strcmp(mode, "MESSAGE") == 0;
+    const char *acknowledged = get(data, "Assent-Acknowledged");
+    call->only_waited =
+        strcmp(call->op, "compensate") == 0 && acknowledged != NULL && strcmp(acknowledged, "true") == 0;
+    call->is_message = call->only_waited || (mode != NULL && strcmp(mode, "MESSAGE") == 0);
     uint64_t number;
     if (attempt != NULL && parse_token(attempt, &number) == ASSENT_OK && number <= UINT32_MAX)
         call->attempt = (uint32_t)number;
@@ -407,7 +410,7 @@ static int branch_check(const struct assent_guard_call *call, struct assent_guar
 int assent_guard_rows_enter(struct scope_rows *rows, struct assent_guard_result *result)
 {
     const struct assent_guard_call *call = rows->call;
-    enum assent_guard_class class = assent_guard_class_of(call->op);
+    enum assent_guard_class class = assent_guard_class_of(scope_get_op(call));
     int rc = branch_check(call, result);
     if (rc != ASSENT_OK)
         return rc;

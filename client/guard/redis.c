@@ -297,7 +297,7 @@ static int enter_barrier(redisContext *redis, struct assent_guard_call *call, co
     if (ttl_s == 0 || lua == NULL || key == NULL || arg == NULL)
         return ASSENT_INVALID;
     char own[KEY_BYTES], other[KEY_BYTES], earlier[KEY_BYTES], ttl[16], word[16];
-    const char *origin = assent_guard_origin(call->op);
+    const char *origin = assent_guard_origin(scope_get_op(call));
     /* The retry of a refused effect takes that effect's barrier id, where the undo will look for it. */
     const bool is_retry =
         call->refused_use != 0 && call->refused_hash == hash_effect(lua, key, arg) + call->uses;
@@ -395,7 +395,7 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
     struct row_args row;
     char class_text[16], attempt[16], word[16];
     int rc = row_make(&row, ttl_s, call, result);
-    enum assent_guard_class class = assent_guard_class_of(call->op);
+    enum assent_guard_class class = assent_guard_class_of(scope_get_op(call));
     if (rc != ASSENT_OK)
         return rc;
     if (lua == NULL || key == NULL || arg == NULL || class == ASSENT_GUARD_CLASS_NR)

@@ -113,7 +113,8 @@ int assent_guard_run(const struct assent_guard_store *store, assent_guard_execut
                      const struct assent_guard_call *call, assent_guard_work_cb work, void *data,
                      struct assent_guard_result *result)
 {
-    struct run run = {{.store = store, .db = db, .call = call}, execute, assent_guard_class_of(call->op)};
+    struct run run = {
+        {.store = store, .db = db, .call = call}, execute, assent_guard_class_of(scope_get_op(call))};
     *result = (struct assent_guard_result){0};
     if (store->open(db)) {
         snprintf(result->detail, sizeof result->detail, "a transaction is open");

@@ -34,6 +34,13 @@ static inline bool scope_is_message(const struct assent_guard_call *call)
     return call->is_message || (strcmp(call->trans_type, "msg") == 0 && strcmp(call->branch, "00") != 0);
 }
 
+/* The compensation of a step that only waits is the first call of its branch, so it is guarded like the delivery
+ * of a message. */
+static inline const char *scope_get_op(const struct assent_guard_call *call)
+{
+    return call->only_waited ? "action" : call->op;
+}
+
 static inline void scope_check_refusal(const struct assent_guard_call *call)
 {
     static atomic_flag has_warned[ASSENT_GUARD_CLASS_NR];
@@ -96,7 +103,7 @@ static inline bool scope_may_adopt(const struct assent_guard_call *call, enum as
 /* The operation under which a rollback or a message's query looks for this call in the barrier. */
 static inline const char *scope_get_barrier_op(const struct assent_guard_call *call)
 {
-    if (strcmp(call->op, "prepare") == 0)
+    if (call->only_waited || strcmp(call->op, "prepare") == 0)
         return "action";
     const bool sends = strcmp(call->trans_type, "msg") == 0 && strcmp(call->branch, "00") == 0;
     return sends && strcmp(call->op, "action") == 0 ? "msg" : call->op;

@@ -99,7 +99,8 @@ struct assent_guard_call {
     /* Private from here on. */
     char scope[18];        /* tells transactions with the same xid apart; "": unknown */
     bool action_succeeded; /* the header Assent-Action says SUCCESS */
-    bool is_message;       /* the header Assent-Mode says MESSAGE */
+    bool is_message : 1;   /* the header Assent-Mode says MESSAGE */
+    bool only_waited : 1;  /* the header Assent-Acknowledged says true */
     uint32_t attempt;      /* the header Assent-Attempt; 0: unknown */
     uint32_t refused_use;  /* the last use of Redis's barrier, if it was refused; else 0 */
     uint32_t refused_hash; /* of its effect, and of the number of uses afterwards */
@@ -116,8 +117,9 @@ int assent_guard_call_init(struct assent_guard_call *call, const char *trans_typ
  * of assent_guard_call_init(). */
 int assent_guard_call_query(struct assent_guard_call *call, const char *query);
 /* Fill `call` from the headers Assent-Xid, Assent-Branch, Assent-Op, Assent-Token, Assent-Namespace,
- * Assent-Incarnation, Assent-Attempt, Assent-Action, Assent-Mode and Assent-Encoding; all but the first three
- * may be absent.  `get` returns the value of a header, or NULL.  The operation determines `trans_type`. */
+ * Assent-Incarnation, Assent-Attempt, Assent-Action, Assent-Acknowledged, Assent-Mode and Assent-Encoding; all
+ * but the first three may be absent.  `get` returns the value of a header, or NULL.  The operation determines
+ * `trans_type`. */
 int assent_guard_call_headers(struct assent_guard_call *call,
                               const char *(*get)(void *data, const char *header), void *data);
 /* Tell a filled `call` the incarnation of its transaction, as the response to the begin has it.  An

@@ -466,6 +466,23 @@ static void a_compensation_reports_the_missing_row_of_a_success(void **state)
     sql->exec(a, "commit");
 }
 
+static void the_compensation_of_a_step_that_only_waits_runs_once(void **state)
+{
+    (void)state;
+    for (int attempt = 0; attempt < 2; attempt++) {
+        const char *script = "+";
+        struct assent_guard_call call = call_of("waited", "compensate", 3);
+        struct assent_guard_result result;
+        call.action_succeeded = call.only_waited = true;
+        assert_int_equal(sql->run(a, &call, run_script, (void *)&script, &result), ASSENT_OK);
+        assert_int_equal(result.verdict, attempt == 0 ? ASSENT_GUARD_RUN : ASSENT_GUARD_DUPLICATE);
+        sql->exec(a, "begin");
+        assert_int_equal(sql->enter(a, &call, &result), ASSENT_OK);
+        assert_int_equal(result.verdict, attempt == 0 ? ASSENT_GUARD_RUN : ASSENT_GUARD_DUPLICATE);
+        sql->exec(a, "commit");
+    }
+}
+
 static void the_outcome_of_what_never_came_stays_aborted(void **state)
 {
     (void)state;
@@ -678,6 +695,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(a_message_whose_transaction_runs_is_undecided),
         CLAIM(the_guard_row_follows_try_confirm_cancel),
         CLAIM(a_compensation_reports_the_missing_row_of_a_success),
+        CLAIM(the_compensation_of_a_step_that_only_waits_runs_once),
         CLAIM(work_that_ends_its_transaction_never_counts_as_done),
         CLAIM(work_that_switches_to_another_guard_table_is_rolled_back),
         CLAIM(a_refused_try_runs_again_only_with_a_larger_token),

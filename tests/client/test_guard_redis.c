@@ -421,6 +421,27 @@ static void a_successful_action_must_have_a_key(void **state)
     }
 }
 
+static const char *get_wait_header(void *data, const char *name)
+{
+    (void)data;
+    return strcmp(name, "Assent-Acknowledged") == 0 ? "true" : get_compensation_header("SUCCESS", name);
+}
+
+static void the_compensation_of_a_step_that_only_waits_runs_once(void **state)
+{
+    (void)state;
+    number(a, "FLUSHALL");
+    for (int attempt = 0; attempt < 2; attempt++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        assert_int_equal(assent_guard_call_headers(&call, get_wait_header, NULL), ASSENT_OK);
+        assert_int_equal(assent_guard_redis_branch(a, &call, "", "balance", "", 60, &result), ASSENT_OK);
+        assert_int_equal(result.verdict, attempt == 0 ? ASSENT_GUARD_RUN : ASSENT_GUARD_DUPLICATE);
+        assert_int_equal(assent_guard_redis_eval(a, &call, "", "balance", "", 60, &result), ASSENT_OK);
+        assert_int_equal(result.verdict, attempt == 0 ? ASSENT_GUARD_RUN : ASSENT_GUARD_DUPLICATE);
+    }
+}
+
 static void an_error_of_a_command_keeps_its_code(void **state)
 {
     struct assent_guard_call call;
@@ -560,6 +581,7 @@ int main(void)
         CLAIM(a_refusal_may_be_retried_with_the_same_call),
         CLAIM(an_error_of_a_command_keeps_its_code),
         CLAIM(a_successful_action_must_have_a_key),
+        CLAIM(the_compensation_of_a_step_that_only_waits_runs_once),
     };
     return run_on_redis(tests, sizeof tests / sizeof tests[0]);
 }

@@ -69,6 +69,7 @@ type call struct {
 	key, branch     string
 	token           int64
 	actionSucceeded bool
+	onlyWaited      bool // the step of this compensation has no action, so it is guarded like one
 }
 
 func parseCall(header http.Header) (c call, err error) {
@@ -92,12 +93,16 @@ func parseCall(header http.Header) (c call, err error) {
 		xid = xid[:len(xid)-size]
 	}
 	token, err := strconv.ParseInt("0"+header.Get("Assent-Token"), 10, 64)
-	return call{xid + "\x1f" + scope, ids[2], token, header.Get("Assent-Action") == "SUCCESS"}, err
+	return call{xid + "\x1f" + scope, ids[2], token, header.Get("Assent-Action") == "SUCCESS",
+		header.Get("Assent-Acknowledged") == "true"}, err
 }
 
 // runGuarded runs work at most once for the branch and operation. It returns the HTTP status, which
 // is valid only without an error. The work returns false to refuse.
 func runGuarded(ctx context.Context, db *sql.DB, c call, target int, work func(*sql.Tx) (bool, error)) (int, error) {
+	if c.onlyWaited {
+		target = tried
+	}
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return 0, err
@@ -112,7 +117,7 @@ func runGuarded(ctx context.Context, db *sql.DB, c call, target int, work func(*
 		return 0, err
 	}
 	row, known := verdicts[state]
-	if calls == 1 && c.actionSucceeded {
+	if calls == 1 && c.actionSucceeded && !c.onlyWaited {
 		return 410, nil
 	} else if calls == 1 {
 		row = newVerdicts
@@ -152,7 +157,7 @@ func runGuarded(ctx context.Context, db *sql.DB, c call, target int, work func(*
 			state = tombstone
 		}
 	}
-	if _, err = tx.Exec(ending); err != nil || (!done && target != tried) {
+	if _, err = tx.Exec(ending); err != nil || (!done && (target != tried || c.onlyWaited)) {
 		return status, err
 	}
 	if _, err = tx.Exec(setSQL, state, token, c.key, c.branch); err != nil {

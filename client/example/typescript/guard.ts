@@ -54,6 +54,9 @@ function buildKey(header: Header): [string, string] {
 export async function runGuarded(
     db: ClientBase, header: Header, target: State, work: () => Promise<boolean>,
 ): Promise<number> {
+    // The compensation of a step that only waits is the first call of its branch, like an action.
+    const onlyWaited = header("assent-acknowledged") === "true";
+    if (onlyWaited) target = State.Tried;
     const key = buildKey(header), token = BigInt(header("assent-token"));
     const end = async (statement: string, status: number): Promise<number> => {
         await db.query(statement);
@@ -62,7 +65,7 @@ export async function runGuarded(
     await db.query("begin");
     const [row] = (await db.query<{ state: number; token: string; calls: number }>(
         PUT, [...key, FIRST_STATE[target], token])).rows;
-    if (row.calls === 1 && header("assent-action") === "SUCCESS") return end("rollback", 410);
+    if (row.calls === 1 && !onlyWaited && header("assent-action") === "SUCCESS") return end("rollback", 410);
     const verdict = VERDICTS[row.calls === 1 ? "new" : row.state]?.[target - 1];
     if (verdict === undefined) throw new Error(`the guard row has the state ${row.state}`);
     const stored = BigInt(row.token);
@@ -81,7 +84,7 @@ export async function runGuarded(
         return end("commit", 200);
     }
     await db.query("rollback to savepoint assent_guard");
-    if (target !== State.Tried) return end("rollback", 409);
+    if (target !== State.Tried || onlyWaited) return end("rollback", 409);
     await setState(token !== 0n ? RETRIABLE : TOMBSTONE);
     return end("commit", 409);
 }
