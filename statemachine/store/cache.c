@@ -244,7 +244,7 @@ static void read_run(struct cache *cache, struct assent_bytes key)
 {
     struct full_key lower, upper;
     copy_key(&lower, key);
-    lower.bytes[key.size - 1] &= (uint8_t) ~(RUN_ROWS - 1);
+    lower.bytes[key.size - 1] &= (uint8_t)~(RUN_ROWS - 1);
     copy_key(&upper, key);
     upper.bytes[key.size - 1] |= RUN_ROWS - 1;
     upper.bytes[upper.size++] = 0;

@@ -90,9 +90,7 @@ static enum exit_code select_urls(struct options *o)
     if ((p->state_url == NULL) == (p->state_command == NULL))
         return usage_error("give either --state-url or --state-command");
     p->tcc = tcc > 0;
-    p->url[PHASE_ACTION] = p->tcc ? o->
-    try : o
-        ->action;
+    p->url[PHASE_ACTION] = p->tcc ? o->try : o->action;
     p->url[PHASE_CONFIRM] = o->confirm;
     p->url[PHASE_UNDO] = p->tcc ? o->cancel : o->compensate;
     for (size_t i = 0; i <= PHASE_NR; i++) {

@@ -141,9 +141,7 @@ static const struct field resource_remove_fields[] = {
 };
 /* The name of an identity. */
 #define IDENTITY(f)                                                                                          \
-    {                                                                                                        \
-        .name = "identity", .kind = FIELD_TEXT, .flags = FIELD_NAME | (f), .max = IDENTITY_NAME_BYTES_MAX    \
-    }
+    {.name = "identity", .kind = FIELD_TEXT, .flags = FIELD_NAME | (f), .max = IDENTITY_NAME_BYTES_MAX}
 static const struct field identity_grant_fields[] = {
     [IDENTITY_GRANT_NAMESPACE] = TEXT("namespace", 0, NAMESPACE_BYTES_MAX),
     [IDENTITY_GRANT_ROLE] = WORD("role", REQ, WORDS_ROLE),

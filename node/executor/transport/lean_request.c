@@ -123,10 +123,7 @@ static const struct {
     uint8_t size;
     uint8_t own;
 } names[] = {
-#define NAME(text, own)                                                                                      \
-    {                                                                                                        \
-        text, sizeof(text) - 1, own                                                                          \
-    }
+#define NAME(text, own) {text, sizeof(text) - 1, own}
     NAME("Content-Type", OWN_TYPE),
     NAME("Accept", OWN_ACCEPT),
     NAME("User-Agent", OWN_AGENT),

@@ -15,10 +15,7 @@ struct list {
     size_t n;
 };
 
-#define LIST(list)                                                                                           \
-    {                                                                                                        \
-        (list), sizeof(list) / sizeof *(list)                                                                \
-    }
+#define LIST(list) {(list), sizeof(list) / sizeof *(list)}
 
 const char *const *at_released_statements(unsigned release, bool postgresql, size_t *n)
 {

@@ -42,7 +42,7 @@ static struct shared {
         off_t size;
     } synced[FILES_MAX];
     unsigned kept; /* states that were found above index 0 */
-} * shared;
+} *shared;
 
 static char dir[256], err[512];
 static unsigned fault_at; /* 0: none */
