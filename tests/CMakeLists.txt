@@ -4,7 +4,6 @@ endif()
 
 # The one Python of the tests.  The fixture `python` creates it, with the packages of python/requirements.txt.
 set(PYTHON3 ${CMAKE_BINARY_DIR}/python/venv/bin/python)
-set(SYSTEM_PYTHON3 ${PYTHON3})
 
 add_custom_target(threads_tests) # what `make test-thread` builds
 

@@ -9,7 +9,7 @@ foreach(kind kafka rabbitmq)
     string(TOUPPER ${kind} name)
     if(TARGET PkgConfig::BROKERS_${name})
         add_test(NAME brokers_${kind}
-            COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deliver.py ${CMAKE_BINARY_DIR} ${kind})
+            COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deliver.py ${CMAKE_BINARY_DIR} ${kind})
         set_tests_properties(brokers_${kind} PROPERTIES LABELS integration TIMEOUT 900 COST 60 SKIP_RETURN_CODE 77)
     endif()
 endforeach()

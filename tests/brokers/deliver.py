@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Messages to a real broker, from a cluster that encrypts its payloads.
 
     deliver.py BUILD kafka|rabbitmq [CASE...]"""
@@ -19,7 +19,7 @@ import urllib.parse
 import uuid
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from brokers import PASSWORD, Kafka, RabbitMq, confluent_kafka, read_kafka_topic  # noqa: E402
+from brokers import PASSWORD, Kafka, RabbitMq, read_kafka_topic  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import free_ports, until  # noqa: E402
@@ -413,7 +413,8 @@ class KafkaCases(Cases):
 
     def case_scram(self):
         self.register("scram", **self.secure, sasl="scram-sha-512")
-        if confluent_kafka.libversion()[1] >= 0x02060100:  # the nodes have the same library
+        # The nodes use the system's library; Python's client brings its own.
+        if subprocess.run(["pkg-config", "--atleast-version=2.6.1", "rdkafka"], check=False).returncode == 0:
             self.await_test("scram", 200, self.PRODUCT)
         else:
             self.await_test("scram", 409, "for SCRAM, Kafka 4 needs librdkafka 2.6.1")

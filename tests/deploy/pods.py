@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The pods of deploy/kubernetes/ as processes: their commands, options, files and hooks, each in a network of its own.
 
-    pods.py SOURCES BUILD [mutual]       exit status 77: it needs root, and python3-yaml
+    pods.py SOURCES BUILD [mutual]       exit status 77: it needs root, and iproute2
 
 With `mutual`, helm renders the chart with mutual TLS, and the probes and hooks are run.
 
@@ -23,10 +23,7 @@ from typing import Any, Dict, List
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from processes import PATIENCE_S, until  # noqa: E402
 
-try:
-    import yaml  # type: ignore
-except ImportError:
-    yaml = None
+import yaml
 
 BRIDGE = "pods"
 NET = "10.77.0"
@@ -356,8 +353,8 @@ def main(sources: str, build: str) -> int:
     if os.geteuid() != 0:
         print("SKIPPED: needs root, to create network and mount namespaces")
         return 77
-    if yaml is None or shutil.which("ip") is None:
-        print("SKIPPED: needs the packages python3-yaml and iproute2")
+    if shutil.which("ip") is None:
+        print("SKIPPED: needs the package iproute2")
         return 77
     if MUTUAL and shutil.which("helm") is None:
         print("SKIPPED: helm is not installed (conda-forge: kubernetes-helm)")

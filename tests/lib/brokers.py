@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Starts Kafka and RabbitMQ for the tests, on free ports of 127.0.0.1.
 
     with Kafka(build) as kafka:
@@ -10,18 +10,13 @@
 
 Kafka(build) may download, so isolate_network() belongs between it and the `with` statement.  Other programs can run:
 
-    brokers.py BUILD kafka PORT FOLDER [TOPIC...]    runs Kafka, prints "ready" and waits; Kafka dies with it
-    brokers.py BUILD create PORT TOPIC PARTITIONS [SETTING=VALUE...]
-    brokers.py BUILD read PORT TOPIC                 prints each message as a line of JSON"""
+    brokers.py BUILD kafka PORT FOLDER [TOPIC...]    runs Kafka, prints "ready" and waits; Kafka dies with it"""
 import collections
 import contextlib
 import fcntl
-import json
 import os
 import shutil
 import signal
-import socket
-import struct
 import subprocess
 import sys
 import tempfile
@@ -36,7 +31,6 @@ except ImportError:
 
 POM = Path(__file__).resolve().parent / "kafka/pom.xml"
 RABBITMQ = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-SYSTEM_PYTHON, SYSTEM_MODULES = "/usr/bin/python3", "/usr/lib/python3/dist-packages"
 PASSWORD = "a-secret"
 
 # `key` is a text or None, `value` is bytes or None, and `headers` maps texts to texts.  `properties` are AMQP's.
@@ -174,9 +168,8 @@ class Kafka(Broker):
     advertises a closed port.  `quick` leaves out the optimising compiler, which only measurements need."""
 
     def __init__(self, build, secure=False, quick=True, port=None, folder=None, version=None):
-        if not os.path.isdir(f"{SYSTEM_MODULES}/confluent_kafka"):
-            skip("python3-confluent-kafka is not installed")
-        self.build = build
+        if confluent_kafka is None:
+            skip("confluent-kafka is not installed: use the Python of tests/python/environment.sh")
         self.java = ["java", *(["-Xmx256m", "-XX:TieredStopAtLevel=1"] if quick else ["-Xmx1g"]), "-XX:+UseSerialGC",
                      "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", fetch_kafka(build, version)]
         super().__init__("kafka", secure, port, folder)
@@ -222,48 +215,28 @@ class Kafka(Broker):
         return True
 
     def allow_transactions(self, user):
-        """Only the users given here may then use the transactional ids of assent.  Debian 12's client lacks CreateAcls."""
-        def pack(text):
-            return struct.pack(">h", len(text)) + text.encode()
-
-        transactional_id, prefixed, write, allow = b"\5", b"\4", b"\4", b"\3"
-        request = (struct.pack(">hhi", 30, 1, 0) + pack("test") + struct.pack(">i", 1) +
-                   transactional_id + pack("assent-") + prefixed + pack(f"User:{user}") + pack("*") + write + allow)
-        with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S) as connection:
-            connection.sendall(struct.pack(">i", len(request)) + request)
-            *_, error = struct.unpack(">iiiih", connection.makefile("rb").read(18))
-        assert error == 0, f"CreateAcls fails with the error {error}"
-
-    def run_client(self, *arguments):
-        """For a Python without the client's module, such as that of a virtual environment."""
-        return subprocess.run([SYSTEM_PYTHON, __file__, *map(str, (self.build, *arguments))], check=True,
-                              stdout=subprocess.PIPE).stdout
+        """Only the users given here may then use the transactional ids of assent."""
+        admin = confluent_kafka.admin
+        binding = admin.AclBinding(admin.ResourceType.TRANSACTIONAL_ID, "assent-", admin.ResourcePatternType.PREFIXED,
+                                   f"User:{user}", "*", admin.AclOperation.WRITE, admin.AclPermissionType.ALLOW)
+        client = open_kafka_client(admin.AdminClient, self.port)
+        client.create_acls([binding], request_timeout=PATIENCE_S)[binding].result()
 
     def create_topic(self, topic, partitions=3, settings=()):
         """Waits until it can be written.  It may exist already.  `settings` are texts of the form NAME=VALUE."""
-        if confluent_kafka:
-            create_kafka_topic(self.port, topic, partitions, *settings)
-        else:
-            self.run_client("create", self.port, topic, partitions, *settings)
+        create_kafka_topic(self.port, topic, partitions, *settings)
 
     def read(self, topic):
         """All messages so far, those of one partition in their order."""
-        if confluent_kafka:
-            return read_kafka_topic(self.port, topic)
-        return [Message(row["key"], None if row["value"] is None else row["value"].encode(errors="surrogateescape"),
-                        row["headers"])
-                for row in map(json.loads, self.run_client("read", self.port, topic).splitlines())]
+        return read_kafka_topic(self.port, topic)
 
 
 def import_pika():
-    sys.path.append(SYSTEM_MODULES)
     try:
         import pika
         return pika
     except ImportError:
-        return skip("python3-pika is not installed")
-    finally:
-        sys.path.pop()
+        return skip("pika is not installed: use the Python of tests/python/environment.sh")
 
 
 class RabbitMq(Broker):
@@ -327,20 +300,13 @@ class RabbitMq(Broker):
 
 
 def main(build, command, port, *arguments):
-    if command == "create":
-        create_kafka_topic(port, *arguments)
-    elif command == "read":
-        for message in read_kafka_topic(port, *arguments):
-            value = decode_bytes(message.value)
-            print(json.dumps({"key": message.key, "value": value, "headers": message.headers}))
-    else:
-        assert command == "kafka", __doc__
-        kafka = Kafka(build, port=int(port), folder=arguments[0])
-        kafka.start()
-        for topic in arguments[1:]:
-            kafka.create_topic(topic)
-        print("ready", flush=True)
-        kafka.process.wait()
+    assert command == "kafka", __doc__
+    kafka = Kafka(build, port=int(port), folder=arguments[0])
+    kafka.start()
+    for topic in arguments[1:]:
+        kafka.create_topic(topic)
+    print("ready", flush=True)
+    kafka.process.wait()
 
 
 if __name__ == "__main__":
