@@ -191,6 +191,7 @@ add_library(assent_node STATIC
     api/http/stream.c
     api/http/tls.c
     api/http/wait.c
+    api/request/query.c
     api/request/request.c
     api/request/request_access.c
     api/request/request_large.c
@@ -240,7 +241,9 @@ add_library(assent_node STATIC
     config/secrets.c
     config/serves.c
     config/variables.c
-    leader/admission.c
+    leader/propose.c
+    leader/checks/proposal.c
+    leader/checks/lock_check.c
     leader/checks/business_check.c
     leader/resources/binder.c
     leader/checks/archive_check.c
@@ -251,7 +254,6 @@ add_library(assent_node STATIC
     leader/call_audit.c
     leader/call_response.c
     leader/database_call.c
-    leader/execution_call.c
     leader/fault_call.c
     leader/local_call.c
     leader/member_call.c
@@ -270,7 +272,7 @@ add_library(assent_node STATIC
     leader/outbox/call.c
     leader/outbox/floor.c
     leader/outbox/lookup.c
-    leader/outbox/order.c
+    leader/outbox/unread.c
     leader/outbox/relay.c
     leader/outbox/removal.c
     leader/outbox/round.c

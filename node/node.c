@@ -38,6 +38,7 @@
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
+#include "node/leader/propose.h"
 #include "node/leader/reads/read_gate.h"
 #include "node/leader/reads/tso_service.h"
 #include "node/leader/resources/failover_check.h"
@@ -81,6 +82,7 @@ struct parts {
     struct archive_writer archive_writer;
     struct outcomes outcomes;
     struct comparison comparison;
+    struct proposal_registry proposals;
     struct throttle throttle;
     struct utilization utilization;
 };
@@ -107,6 +109,7 @@ static void make_parts(struct node *node)
     node->archive_writer = &parts->archive_writer;
     node->outcomes = &parts->outcomes;
     node->comparison = &parts->comparison;
+    node->proposals = &parts->proposals;
     node->throttle = &parts->throttle;
     node->utilization = &parts->utilization;
 }
@@ -414,13 +417,14 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     streams_init(node->streams, node);
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);
+    proposal_init_registry(node->proposals);
     throttle_init(node->throttle, node);
     utilization_init(node->utilization, node, http_read_busy_ns);
     orphans_init(node->orphans, node);
     pruning_init(node->pruning, node);
     failover_checks_init(node->failover_checks, node);
     archived_ends_init(node->archived_ends, node);
-    relay_init(node->relay, node, outbox_message_encode);
+    relay_init(node->relay, node, outbox_message_encode, propose_command);
     archive_writer_init(node->archive_writer, node);
     upgrade_init(&node->upgrade, node);
     comparison_start(node->comparison, node);

@@ -16,8 +16,7 @@
 #include "node/executor/executor.h"
 #include "node/executor/transport/networks.h"
 #include "node/leader/archived_ends.h"
-#include "node/leader/checks/archive_check.h"
-#include "node/leader/checks/commit_check.h"
+#include "node/leader/checks/proposal.h"
 #include "node/leader/checks/throttle.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
@@ -161,8 +160,7 @@ static void close_databases(struct node *node)
     archive_writer_close(node->archive_writer);
     archive_reader_stop(&node->requests->archive);
     resource_calls_fail(node, ASSENT_SHUTDOWN);
-    commit_checks_cancel(node);
-    archive_checks_cancel(node);
+    proposal_close_registry(node->proposals);
     manager_calls_close(node->manager_calls);
     node->manager_calls = NULL;
     if (node->databases != NULL)

@@ -19,7 +19,8 @@ bool sm_is_archived_elsewhere(struct sm *sm, const struct prepared_branch *id);
 /* Has the namespace left transactions here that need an operator? */
 bool sm_has_left_doubts(struct sm *sm, struct assent_bytes ns);
 /* Before a command is proposed: INVALID if it imports a page that the replicas could not read. */
-int sm_check_import(struct assent_bytes command, const char **why);
+struct command;
+int sm_check_import(const struct command *import, const char **why);
 
 /* ---- after a restore ---- */
 

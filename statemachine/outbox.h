@@ -7,6 +7,8 @@
 
 #include "statemachine/binding.h"
 
+struct command;
+
 #define SM_OUTBOXES_MAX 1024u
 
 /* A library's xid is the prefix, 8 hexadecimal digits of its Unix time, and 12 random characters. */
@@ -31,6 +33,8 @@ bool sm_outbox_load(struct sm *sm, struct assent_bytes ns, struct assent_bytes r
 /* Replace `*outbox` by the next one, in the order of namespace and resource.  A zeroed one is the start.
  * Those of a namespace that has left are omitted. */
 bool sm_outbox_next(struct sm *sm, struct sm_outbox *outbox);
+/* The same within the namespace of `*outbox`.  One that has only its namespace is the start. */
+bool sm_outbox_next_of(struct sm *sm, struct sm_outbox *outbox);
 /* Find the outbox of a namespace in the database of a resource, also under another resource's name.  `found`
  * has the identity and the location of that database. */
 bool sm_outbox_find(struct sm *sm, struct assent_bytes ns, struct assent_bytes resource,
@@ -82,11 +86,7 @@ bool sm_outbox_is_parent_replaced(struct sm *sm, const struct sm_outbox *outbox,
                                   int64_t age_ms);
 
 /* As sm_outbox_next(), among the outboxes that this COMMAND_RESOURCE_REMOVE would unregister. */
-bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes command, struct sm_outbox *outbox);
-/* Does the command give a prepared message its position among the rows of an outbox?  Then `key` is set.
- * The resource's database may have a table that is not registered there; then `owner` is empty. */
-bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes command, struct sm_outbox *out,
-                              char key[ASSENT_NAME_BYTES_MAX + 1]);
+bool sm_outbox_next_removed(struct sm *sm, const struct command *command, struct sm_outbox *outbox);
 
 /* ---- the status of a row that is not a message ---- */
 

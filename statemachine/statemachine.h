@@ -103,7 +103,8 @@ struct assent_bytes sm_query_as(struct sm *sm, struct assent_bytes query, enum r
 /* Would this command be refused because somebody holds rows that its branch wants to lock?  By the newest
  * state, so that who asks again every few milliseconds costs no entry of the log.  Gives the refusal as an
  * encoded result, borrowed until the next query; empty: propose the command, and see. */
-struct assent_bytes sm_refusal(struct sm *sm, struct assent_bytes command);
+struct command;
+struct assent_bytes sm_refusal(struct sm *sm, const struct command *branch);
 
 /* ---- databases that the leader calls itself ---- */
 

@@ -66,5 +66,5 @@ void call_on_proposed(struct raftlog_propose *req, int status, struct assent_byt
     if (status == ASSENT_OK)
         call->cb(call, status, result, NULL);
     else
-        call_fail(call, status, result.size > 0 ? (const char *)result.base : NULL);
+        call_fail(call, status, NULL);
 }

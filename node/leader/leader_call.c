@@ -8,10 +8,9 @@
 #include "common/codec/command.h"
 #include "node/databases/prune.h"
 #include "node/executor/simulate.h"
-#include "node/leader/admission.h"
 #include "node/leader/leader_call_private.h"
 #include "node/leader/outbox/call.h"
-#include "node/leader/outbox/order.h"
+#include "node/leader/propose.h"
 #include "node/replica/context.h"
 #include "node/security/access/principal.h"
 #include "statemachine/move.h"
@@ -178,10 +177,7 @@ int leader_call_authorize(const struct principal *p, uint32_t special, struct as
         return principal_may(p, type->needs, (struct assent_bytes){NULL, 0}, why, why_size);
     codec_arena_init(&arena);
     const struct codec_node *args = codec_parse(&arena, bytes);
-    struct need need = type->needs;
-    if (special == SPECIAL_OUTBOX && codec_size(args) == 1) /* a node of release 0.5 sends no namespace */
-        need.reach = REACH_ANY;
-    const int status = principal_may(p, need, get_namespace(type, args), why, why_size);
+    const int status = principal_may(p, type->needs, get_namespace(type, args), why, why_size);
     codec_arena_close(&arena);
     return status;
 }
@@ -243,33 +239,12 @@ static int start_special(struct leader_call *call, const struct codec_node *args
     return status;
 }
 
-static void on_refused(struct read_wait *wait, int status)
+static void on_proposed(struct proposal *p, int status, struct assent_bytes result)
 {
-    struct leader_call *call = wait->data;
-    call->index = wait->index;
-    call->term = wait->term;
-    if (status == ASSENT_OK && wait->local)
-        call_end(call, ASSENT_OK, (struct assent_bytes){call->answer.base, call->answer.size}, NULL);
-    else /* nothing was done: whoever leads now is asked */
-        call_fail(call, status == ASSENT_SHUTDOWN ? status : ASSENT_NOT_LEADER, NULL);
-}
-
-/* Is it a branch whose rows somebody else holds?  Who wants them asks again every few milliseconds: that is
- * answered without an entry, once this node is known to lead still. */
-static bool is_refused(struct leader_call *call, struct assent_bytes bytes)
-{
-    struct node *node = call->node;
-    if (!node->ready || command_type(bytes) != COMMAND_TXN_BRANCH || !node_sm_enter(node))
-        return false;
-    struct assent_bytes refusal = sm_refusal(node->sm, bytes);
-    if (refusal.size > 0)
-        call->answer = call_copy_bytes(refusal);
-    node_sm_leave(node);
-    if (call->answer.base == NULL)
-        return false;
-    call->wait.gate.data = call;
-    read_gate_wait(node->reads, &call->wait.gate, on_refused);
-    return true;
+    struct leader_call *call = p->data;
+    call->index = p->index;
+    call->term = p->term;
+    call->cb(call, status, result, p->why);
 }
 
 int leader_call_start(struct leader_call *call, struct node *node, uint32_t special,
@@ -285,17 +260,10 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
     call->record = call->answer = (struct call_bytes){NULL, 0};
     memset(&call->wait, 0, sizeof call->wait);
     if (special == 0) {
-        int status = upgrade_check(&node->upgrade, bytes);
-        if (status == ASSENT_OK)
-            status = admission_check(node, bytes, &call->why);
-        if (status != ASSENT_OK)
-            return status;
-        if (is_refused(call, bytes))
-            return ASSENT_OK;
-        if (command_type(bytes) == COMMAND_BUSINESS_EXECUTE)
-            return call_start_execution(call, bytes);
-        call->wait.propose.data = call;
-        return outbox_order_propose(node, &call->wait.propose, bytes, call_on_proposed);
+        call->wait.proposal.data = call;
+        const int status = propose_command(&call->wait.proposal, node, 0, bytes, on_proposed);
+        call->why = call->wait.proposal.why;
+        return status;
     }
     struct codec_arena arena;
     codec_arena_init(&arena);

@@ -10,6 +10,7 @@
 
 #include "common/codec/command.h"
 #include "common/codec/role.h"
+#include "node/leader/checks/proposal.h"
 #include "node/leader/reads/read_gate.h"
 #include "node/leader/reads/tso_service.h"
 #include "node/leader/resources/resource_call.h"
@@ -100,13 +101,12 @@ struct leader_call {
     uint64_t member;
     uint64_t at_least; /* SNAPSHOT: see raftlog_take */
     char address[128];
-    struct assent_bytes execution; /* a BUSINESS_EXECUTE as it came; owned */
-    uint32_t checks;               /* of its data so far */
     struct call_bytes {
         uint8_t *base;
         size_t size;
     } record, answer; /* a command for the audit log, not proposed yet; what is told when it is logged */
     union {
+        struct proposal proposal;
         struct raftlog_propose propose;
         struct tso_wait tso;
         struct raftlog_member member;

@@ -75,8 +75,6 @@ int call_start_prune(struct leader_call *call, const struct codec_node *args);
 int call_start_tables(struct leader_call *call, const struct codec_node *args);
 int call_start_test(struct leader_call *call, const struct codec_node *args);
 int call_start_verify(struct leader_call *call, const struct codec_node *args);
-/* execution_call.c; it copies the command */
-int call_start_execution(struct leader_call *call, struct assent_bytes bytes);
 /* local_call.c */
 int call_list_faults(struct leader_call *call, const struct codec_node *args);
 int call_replace_faults(struct leader_call *call, const struct codec_node *args);

@@ -16,7 +16,7 @@
 #include "common/planted.h"
 #include "node/databases/at/at.h"
 #include "node/databases/at_upgrade.h"
-#include "node/leader/checks/archive_check.h"
+#include "node/leader/propose.h"
 #include "node/leader/resources/failover_check.h"
 #include "node/replica/context.h"
 #include "node/telemetry/alert.h"
@@ -340,7 +340,7 @@ static void on_read(struct read_wait *wait, int status)
 }
 
 /* The state now holds the answer, unless that is a commit which only the archive knows. */
-static void on_resolved(struct raftlog_propose *req, int status, struct assent_bytes result)
+static void on_resolved(struct proposal *req, int status, struct assent_bytes result)
 {
     struct codec_arena arena;
     struct result decoded;
@@ -372,11 +372,13 @@ static bool resolve(struct orphans *o, const struct orphan *r)
     command_field_text(&fields, TXN_RESOLVE_PREPARED_ID, r->row.name);
     if (lost)
         command_field_bool(&fields, TXN_RESOLVE_PREDATES_RESTORE, true);
-    o->resolve = (struct raftlog_propose){.data = o};
+    o->resolve.data = o;
+    constexpr uint32_t skipped =
+        1 << CHECK_SPACE; /* a prepared branch holds locks, also while the state is full */
     /* Anybody with access to the database may have chosen the name, so it is checked as a request is. */
     o->asking =
         command_decode(&arena, codec_written(&w), false, true, &command, why, sizeof why) == ASSENT_OK &&
-        archive_check_propose(o->node, &o->resolve, codec_written(&w), on_resolved) == ASSENT_OK;
+        propose_command(&o->resolve, o->node, skipped, codec_written(&w), on_resolved) == ASSENT_OK;
     codec_writer_close(&w);
     codec_arena_close(&arena);
     return o->asking;
@@ -571,20 +573,6 @@ void orphans_role(struct orphans *o, bool leads)
         stop(o);
 }
 
-static bool starts_presuming(struct assent_bytes bytes)
-{
-    struct codec_arena arena;
-    struct command command;
-    char why[128];
-    if (command_type(bytes) != COMMAND_SETTINGS_PUT)
-        return false;
-    codec_arena_init(&arena);
-    const bool presumes = command_decode_committed(&arena, bytes, &command, why, sizeof why) == ASSENT_OK &&
-                          codec_as_bool(codec_at(command.args, SETTINGS_PUT_PRESUME_ABORT));
-    codec_arena_close(&arena);
-    return presumes;
-}
-
 /* Might a registered database hold a branch from before a restore that is not in doubt yet? */
 static bool may_hide_lost_branches(const struct orphans *o)
 {
@@ -604,9 +592,9 @@ static bool may_hide_lost_branches(const struct orphans *o)
     return hides;
 }
 
-int orphans_check_command(struct orphans *o, struct assent_bytes command, const char **why)
+int orphans_check_settings(struct orphans *o, const struct command *command, const char **why)
 {
-    if (o->node->role != RAFTLOG_LEADER || !starts_presuming(command) || !may_hide_lost_branches(o))
+    if (!arg_bool(command, SETTINGS_PUT_PRESUME_ABORT, false) || !may_hide_lost_branches(o))
         return ASSENT_OK;
     if (o->round_ended_ms != 0 && o->has_unread && uv_now(o->node->loop) - o->round_ended_ms < RECENT_MS) {
         *why = "presumeAbort: a registered database cannot be read, and may hold branches from before the "

@@ -22,6 +22,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "node/leader/checks/proposal.h"
 #include "node/leader/reads/read_gate.h"
 #include "node/leader/resources/prepared_row.h"
 
@@ -53,7 +54,7 @@ struct orphans {
     int mode;                          /* which branches of `at` are looked at */
     struct databases_request *request; /* a scan, or a branch that is being finished */
     struct read_wait read;
-    struct raftlog_propose resolve;
+    struct proposal resolve;
     uint32_t next;                /* row of `at` that is looked at next */
     struct orphans_metrics round; /* counts of the round under way */
     uint64_t round_ended_ms;      /* loop time; 0: this leader has completed none */
@@ -63,9 +64,9 @@ struct orphans {
 void orphans_init(struct orphans *o, struct node *node);
 /* This node leads and is ready, or does not any more. */
 void orphans_role(struct orphans *o, bool leads);
-/* May the encoded command be proposed?  `presumeAbort` allows the pruning of guard rows, which are the
+/* May this SETTINGS_PUT be proposed?  `presumeAbort` allows the pruning of guard rows, which are the
  * evidence for the branches that no scan has put in doubt yet.  OK; BUSY, and a round begins; CONFLICT.  `*why` is static. */
-int orphans_check_command(struct orphans *o, struct assent_bytes command, const char **why);
+int orphans_check_settings(struct orphans *o, const struct command *command, const char **why);
 /* Ends what is under way, before the databases are closed. */
 void orphans_close(struct orphans *o);
 

@@ -53,6 +53,7 @@ struct networks;
 struct archived_ends;
 struct failover_checks;
 struct orphans;
+struct proposal_registry;
 struct pruning;
 struct outcomes;
 struct read_gate;
@@ -118,10 +119,8 @@ struct node {
     struct brokers *brokers;
     struct resource_call *resource_calls;      /* under way; NULL: none */
     struct resource_left *resource_left;       /* of resource_call.c; NULL: nothing */
-    LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */
-    LIST_HEAD(, archive_check) archive_checks; /* that wait for the archive */
     struct manager_calls *manager_calls;
-    struct requests *requests; /* these sixteen are never NULL */
+    struct requests *requests; /* these and the following are never NULL */
     struct http_requests *http_requests;
     struct read_gate *reads;
     struct tso_service *tso;
@@ -139,6 +138,7 @@ struct node {
     struct archive_writer *archive_writer;
     struct outcomes *outcomes;
     struct comparison *comparison;
+    struct proposal_registry *proposals;
     struct throttle *throttle;
     struct utilization *utilization;
     bool can_link_state; /* into the directory of snapshots */

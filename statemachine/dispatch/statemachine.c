@@ -446,18 +446,14 @@ void sm_apply(struct sm *sm, struct sm_command *cmds, uint32_t n, uint64_t index
 
 /* ---- queries */
 
-struct assent_bytes sm_refusal(struct sm *sm, struct assent_bytes bytes)
+struct assent_bytes sm_refusal(struct sm *sm, const struct command *branch)
 {
-    struct command command;
-    char why[128] = "";
     const struct assent_bytes none = {NULL, 0};
-    if (command_type(bytes) != COMMAND_TXN_BRANCH ||
-        command_decode(&sm->query_arena, bytes, false, false, &command, why, sizeof why) != ASSENT_OK ||
-        command.session.kind != SESSION_NONE) /* its answer would have to be stored */
+    if (branch->session.kind != SESSION_NONE) /* its answer would have to be stored */
         return none;
     struct apply a;
     sm_begin_query(sm, &a);
-    a.command = &command;
+    a.command = branch;
     const int code = branch_refusal(&a);
     if (code == ASSENT_OK)
         return none;

@@ -292,25 +292,19 @@ bool page_is_sound(const struct codec_node *page, struct assent_bytes ns, uint64
     return is_sound;
 }
 
-int sm_check_import(struct assent_bytes bytes, const char **why)
+int sm_check_import(const struct command *import, const char **why)
 {
+    const struct assent_bytes ns = import->session.ns;
+    const uint64_t id = arg_uint(import, MOVE_IMPORT_ID, 0);
     struct codec_arena arena;
-    struct command command;
-    char detail[128];
     void *memory = NULL;
     bool is_sound = true;
-    if (command_type(bytes) != COMMAND_MOVE_IMPORT)
-        return ASSENT_OK;
     codec_arena_init(&arena);
-    if (command_decode_committed(&arena, bytes, &command, detail, sizeof detail) == ASSENT_OK) {
-        const uint64_t id = arg_uint(&command, MOVE_IMPORT_ID, 0);
-        const struct codec_node *page =
-            page_decode(arg_bytes(&command, MOVE_IMPORT_PAGE), command.session.ns, id, &arena, &memory);
-        /* Apply says what is wrong with a damaged page, or with one of a later release. */
-        if (codec_kind(page) == CODEC_LIST)
-            is_sound = page_has_layout(page) && (codec_as_uint(codec_at(page, PAGE_LEVEL)) > LEVEL_NEWEST ||
-                                                 page_is_sound(page, command.session.ns, id, NULL));
-    }
+    const struct codec_node *page = page_decode(arg_bytes(import, MOVE_IMPORT_PAGE), ns, id, &arena, &memory);
+    /* Apply says what is wrong with a damaged page, or with one of a later release. */
+    if (codec_kind(page) == CODEC_LIST)
+        is_sound = page_has_layout(page) && (codec_as_uint(codec_at(page, PAGE_LEVEL)) > LEVEL_NEWEST ||
+                                             page_is_sound(page, ns, id, NULL));
     codec_arena_close(&arena);
     free(memory);
     if (is_sound)

@@ -575,9 +575,11 @@ static bool accepts_page(struct assent_bytes page)
     char *args;
     assert_true(asprintf(&args, "{'id':%llu,'page':'%.*s'}", (unsigned long long)id, (int)text.size,
                          (const char *)text.base) >= 0);
+    struct command import;
+    const struct assent_bytes bytes = sm_encode(&command, false, COMMAND_MOVE_IMPORT, &b.session, args);
+    assert_int_equal(command_decode_committed(&arena, bytes, &import, NULL, 0), ASSENT_OK);
+    const int admitted = sm_check_import(&import, &why);
     codec_arena_close(&arena);
-    const int admitted =
-        sm_check_import(sm_encode(&command, false, COMMAND_MOVE_IMPORT, &b.session, args), &why);
     const int code = sm_run(&b, COMMAND_MOVE_IMPORT, args);
     assert_true(admitted == ASSENT_OK || code != ASSENT_OK);
     if (code != ASSENT_OK && strcmp(sm_detail(&b), PAGE_UNSOUND_MESSAGE) == 0)

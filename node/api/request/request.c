@@ -5,8 +5,8 @@
  *   on the leader    the request is encoded already; START proposes it (CALLING), and its
  *                    result is rendered when the callback comes
  *   on a follower    the same bytes travel to the leader (FORWARDED)
- *   a query          waits for a confirmed read index (READING) and runs on this node; then it
- *                    reads the ARCHIVE if the result may be incomplete
+ *   a query          waits for a confirmed read index (READING) and runs on this node; it may
+ *                    have to wait for an outbox table or the archive (QUERYING)
  *
  * The failures
  *   nobody leads     HELD until the hold time is over, then 503
@@ -25,7 +25,6 @@
 #include "common/codec/text.h"
 #include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
-#include "node/leader/outbox/lookup.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -40,11 +39,11 @@
 #define AFTER (BIT(REQUEST_START) | BIT(REQUEST_WATCHING) | BIT(REQUEST_DONE)) /* after a call of any kind */
 static const uint8_t request_next[REQUEST_STATE_NR] = {
     [REQUEST_START] = BIT(REQUEST_CALLING) | BIT(REQUEST_FORWARDED) | BIT(REQUEST_READING) |
-                      BIT(REQUEST_ARCHIVE) | BIT(REQUEST_HELD) | BIT(REQUEST_DONE),
+                      BIT(REQUEST_QUERYING) | BIT(REQUEST_HELD) | BIT(REQUEST_DONE),
     [REQUEST_CALLING] = BIT(REQUEST_HELD) | AFTER,
     [REQUEST_FORWARDED] = BIT(REQUEST_HELD) | AFTER,
-    [REQUEST_READING] = BIT(REQUEST_ARCHIVE) | BIT(REQUEST_HELD) | AFTER,
-    [REQUEST_ARCHIVE] = AFTER,
+    [REQUEST_READING] = BIT(REQUEST_QUERYING) | BIT(REQUEST_HELD) | AFTER,
+    [REQUEST_QUERYING] = AFTER,
     [REQUEST_HELD] = BIT(REQUEST_START) | BIT(REQUEST_DONE),
     [REQUEST_WATCHING] = AFTER,
     [REQUEST_DONE] = 0,
@@ -66,7 +65,7 @@ static void request_move(struct request *r, enum request_state to)
 
 static void start(struct request *r);
 
-/* Begin the next step.  It may need the state, so it waits until answer_query() has left that. */
+/* Begin the next step.  It may need the state, so it waits until advance_query() has left that. */
 static void start_again(struct request *r)
 {
     request_move(r, REQUEST_START);
@@ -181,65 +180,43 @@ static void answer_redirect(struct request *r)
     r->format->write_redirect(r, address);
 }
 
-static void on_archive(void *data, struct assent_bytes result)
+static void on_query(struct query *q)
 {
-    struct request *r = data;
-    r->pending = false;
-    r->result = result;
-    request_tick(r);
+    request_tick(q->data);
+}
+
+static void advance_query(struct request *r)
+{
+    struct query *q = &r->wait.query;
+    char why[ARGUMENT_WHY_MAX];
+    r->pending = !query_advance(q, why, sizeof why);
+    if (r->pending) {
+        if (r->state != REQUEST_QUERYING)
+            request_move(r, REQUEST_QUERYING);
+        return;
+    }
+    r->holds_state = true;
+    if (q->status == ASSENT_OK)
+        answer_result(r, q->result);
+    else
+        answer_error(r, q->status, q->result);
+    r->holds_state = false;
+    query_release(q);
+    if (r->state == REQUEST_START)
+        start(r);
 }
 
 /* The steps that a protocol adapter takes for itself never depend on the archive. */
-static void answer_query(struct request *r)
+static void answer_query(struct request *r, bool is_current)
 {
-    struct node *node = r->node;
-    if (!node_sm_enter(node)) {
-        answer_error(r, ASSENT_BUSY, bytes_of("a snapshot is being restored on this node"));
-        return;
-    }
-    struct assent_bytes bytes = {r->bytes, r->bytes_size};
-    struct archive_read *read = NULL;
-    bytes = request_run_query(node, &r->principal, bytes, r->face == NULL || r->reads_archive ? &read : NULL);
-    r->holds_state = true;
-    if (read == NULL)
-        answer_result(r, bytes);
-    r->holds_state = false;
-    node_sm_leave(node);
-    if (r->state == REQUEST_START)
-        start(r);
-    if (read == NULL)
-        return;
-    r->wait.archive = read;
-    r->pending = true;
-    request_move(r, REQUEST_ARCHIVE);
-    archive_read_start(read, on_archive, r);
-}
-
-static void finish(struct request *r);
-
-static void on_outbox_row(void *data, struct assent_bytes result)
-{
-    struct request *r = data;
-    r->pending = false;
-    if (r->state == REQUEST_DONE) { /* abandoned */
-        r->idle(r);
-        return;
-    }
-    if (result.size > 0)
-        answer_result(r, result);
-    else
-        answer_query(r);
-    if (r->state == REQUEST_DONE)
-        finish(r);
-}
-
-/* An xid that the state lacks may be that of a row in an outbox table. */
-static void answer_current_query(struct request *r)
-{
-    r->pending =
-        outbox_lookup_start(r->node, (struct assent_bytes){r->bytes, r->bytes_size}, on_outbox_row, r);
-    if (!r->pending)
-        answer_query(r);
+    r->wait.query = (struct query){.data = r,
+                                   .node = r->node,
+                                   .principal = &r->principal,
+                                   .bytes = {r->bytes, r->bytes_size},
+                                   .reads_outbox = is_current,
+                                   .reads_archive = r->face == NULL || r->reads_archive,
+                                   .cb = on_query};
+    advance_query(r);
 }
 
 /* How old the local state may be: since the newest entry's stamp, or since a read
@@ -258,7 +235,7 @@ static void answer_stale(struct request *r)
         age = uv_now(node->loop) - node->reads->fresh_ms;
     r->response.aged = true;
     r->response.age_ms = age;
-    answer_query(r);
+    answer_query(r, false);
 }
 
 /* ---- roads ---- */
@@ -373,18 +350,14 @@ static void answer_left(struct request *r)
 /* A road ended, or could not be taken: `status` says how. */
 static void judge(struct request *r)
 {
-    char why[ARGUMENT_WHY_MAX];
-    int denied;
     switch (r->status) {
     case ASSENT_OK:
         if (r->state != REQUEST_READING)
             answer_result(r, r->result);
-        else if ((denied = judge_principal(r, why, sizeof why)) != ASSENT_OK)
-            answer_error(r, denied, bytes_of(why)); /* this node had not heard yet when the request came */
         else if (r->stale)
             answer_stale(r);
         else
-            answer_current_query(r);
+            answer_query(r, true);
         return;
     case ASSENT_UNKNOWN_OUTCOME:
         if (has_left(r)) {
@@ -489,7 +462,7 @@ static void start(struct request *r)
         }
         if (r->here) {
             request_move(r, REQUEST_READING);
-            answer_query(r);
+            answer_query(r, false);
             return;
         }
         r->wait.read.data = r;
@@ -514,6 +487,8 @@ static void start(struct request *r)
     }
 }
 
+static void finish(struct request *r);
+
 /* All control flow after decoding.  Callbacks store what they got and come here. */
 void request_tick(struct request *r)
 {
@@ -530,8 +505,8 @@ void request_tick(struct request *r)
     case REQUEST_READING:
         judge(r);
         break;
-    case REQUEST_ARCHIVE:
-        answer_result(r, r->result);
+    case REQUEST_QUERYING:
+        advance_query(r);
         break;
     case REQUEST_WATCHING:
         face_ended(r, ASSENT_OK, NULL, nothing);
@@ -581,10 +556,10 @@ void request_abandon(struct request *r, int code)
         forward_cancel(r->node->forward, &r->wait.forward);
         r->pending = false;
     }
-    if (r->state == REQUEST_ARCHIVE) {
-        archive_read_cancel(r->wait.archive);
+    if (r->state == REQUEST_QUERYING) {
+        const int overdue = query_cancel(&r->wait.query);
         r->pending = false;
-        code = code == ASSENT_TIMEOUT ? ASSENT_ARCHIVE_UNAVAILABLE : code;
+        code = code == ASSENT_TIMEOUT ? overdue : code;
     }
     if (r->uncertain || (under_way && !is_repeatable(r)) || (under_way && r->keyed))
         code = ASSENT_UNKNOWN_OUTCOME;

@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "common/codec/commands/all.h"
+#include "node/api/request/query.h"
 #include "node/api/request/request_kind.h"
 #include "node/archive/reader.h"
 #include "node/base/json.h"
@@ -89,14 +90,14 @@ struct request_format {
  *     |  \--> HELD -------> DONE        leader or a timer, back to START, until the hold time is over.
  *     \------------------->-DONE        DONE is final; an abandoned call may still be under way below.
  *
- * A query whose local result may be incomplete continues in ARCHIVE.
+ * A query that waits for an outbox table or the archive continues in QUERYING.
  * A door with a face may make another step after each (back to START), or wait (WATCHING). */
 enum request_state {
     REQUEST_START,
     REQUEST_CALLING,
     REQUEST_FORWARDED,
     REQUEST_READING,
-    REQUEST_ARCHIVE,
+    REQUEST_QUERYING,
     REQUEST_HELD,
     REQUEST_WATCHING,
     REQUEST_DONE,
@@ -171,7 +172,7 @@ struct request {
         struct leader_call call;
         struct forward_wait forward;
         struct read_wait read;
-        struct archive_read *archive;
+        struct query query;
     } wait;
 };
 

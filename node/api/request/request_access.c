@@ -8,7 +8,6 @@
 #include "node/api/request/request.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
-#include "statemachine/quota.h"
 
 static const struct assent_bytes default_namespace = {NULL, 0};
 
@@ -59,18 +58,9 @@ void *request_add_caller(const struct principal *p, uint32_t level, struct assen
 {
     if (!p->known)
         return NULL;
-    if (level >= LEVEL_RELEASE_0_6 && command_type(*bytes) == COMMAND_RESOURCE_PUT)
+    if (command_type(*bytes) == COMMAND_RESOURCE_PUT)
         return mark_authenticated(bytes);
     return command_name_application(bytes, bytes_of(p->name), level);
-}
-
-struct assent_bytes request_run_query(struct node *node, const struct principal *p, struct assent_bytes bytes,
-                                      struct archive_read **read)
-{
-    const enum role role = principal_role(p, REACH_CLUSTER, default_namespace);
-    sm_set_query_time(node->sm, node_elapsed_us(node));
-    return read != NULL ? archive_reader_query(&node->requests->archive, bytes, role, read)
-                        : sm_query_as(node->sm, bytes, role);
 }
 
 struct assent_bytes request_find_key_namespace(const struct principal *p)

@@ -5,7 +5,6 @@
 
 #include "node/security/access/principal.h"
 
-struct archive_read;
 struct node;
 struct seal;
 
@@ -17,12 +16,6 @@ int request_authorize(struct node *node, struct principal *p, struct assent_byte
 /* Add what a command records of a caller that has logged in: a transaction its application, and a
  * registration that it has a tenant.  `*bytes` may become a copy; gives its memory to free(), else NULL. */
 void *request_add_caller(const struct principal *p, uint32_t level, struct assent_bytes *bytes);
-
-/* Run an authorized query, without the rows that `p` may not read.  Between node_sm_enter() and
- * node_sm_leave(); the result is borrowed as sm_query()'s is.  `read` as for
- * archive_reader_query(); NULL: the query reads only the cluster. */
-struct assent_bytes request_run_query(struct node *node, const struct principal *p, struct assent_bytes bytes,
-                                      struct archive_read **read);
 
 /* The namespace that holds the idempotency key of a request that names none and needs none: the default one
  * if `p` is a client there, or else one of its own.  Borrowed from `p`. */

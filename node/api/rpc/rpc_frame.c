@@ -11,11 +11,8 @@
 #include "common/tls/tls_channel.h"
 #include "node/api/request/request_services.h"
 #include "node/api/rpc/rpc_private.h"
-#include "node/archive/reader.h"
 #include "node/config/serves.h"
-#include "node/leader/admission.h"
-#include "node/leader/outbox/lookup.h"
-#include "node/leader/outbox/order.h"
+#include "node/leader/propose.h"
 #include "node/replica/cluster.h"
 #include "node/seal/seal_command.h"
 
@@ -139,13 +136,13 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
     frame_close(w, mark);
 }
 
-static void on_command(struct raftlog_propose *propose, int status, struct assent_bytes result)
+static void on_command(struct proposal *propose, int status, struct assent_bytes result)
 {
     struct rpc_call *call = propose->data;
     if (status == ASSENT_OK)
         put_result(call->connection, call->id, propose->index, propose->term, result, &call->reader);
     else
-        put_failed(call->connection, call->id, status, (const char *)result.base);
+        put_failed(call->connection, call->id, status, propose->why);
     call_delete(call);
 }
 
@@ -157,81 +154,58 @@ static void put_query_result(struct rpc_call *call, struct assent_bytes result)
     if (full != NULL && result.size > RESULT_SMALL_BYTES)
         put_failed(c, call->id, ASSENT_BUSY, full);
     else
-        put_result(c, call->id, call->wait.read.index, call->wait.read.term, result, &call->reader);
-}
-
-static void on_archive(void *data, struct assent_bytes result)
-{
-    struct rpc_call *call = data;
-    if (!call->connection->link.closing)
-        put_query_result(call, result);
-    call_delete(call);
+        put_result(c, call->id, call->index, call->term, result, &call->reader);
 }
 
 /* Takes the call. */
-static void run_query(struct rpc_call *call, struct assent_bytes query)
+static void advance_query(struct query *q)
 {
+    struct rpc_call *call = q->data;
     struct rpc_connection *c = call->connection;
-    struct node *node = c->rpc->node;
-    struct archive_read *read = NULL;
-    bool is_parked = false;
     char why[WHY_BYTES_MAX];
-    /* again, because the wait for the read index may have applied a revocation */
-    const int denied = request_authorize(node, &c->principal, query, true, why, sizeof why);
-    if (denied != ASSENT_OK) {
-        put_failed(c, call->id, denied, why);
-    } else if (!node_sm_enter(node)) {
-        put_failed(c, call->id, ASSENT_BUSY, "a snapshot is being restored on this node");
-    } else {
-        call->reader = request_make_reader(node, &c->principal, query, true);
-        const struct assent_bytes result = request_run_query(node, &c->principal, query, &read);
-        is_parked = read == NULL && rpc_park_call(call, result);
-        if (read == NULL && !is_parked)
-            put_query_result(call, result);
-        node_sm_leave(node);
+    if (!query_advance(q, why, sizeof why))
+        return;
+    const bool is_parked = q->status == ASSENT_OK && q->holds_state && rpc_park_call(call, q->result);
+    if (q->status != ASSENT_OK) {
+        put_failed(c, call->id, q->status, (const char *)q->result.base);
+    } else if (!is_parked && !c->link.closing) {
+        call->reader = request_make_reader(c->rpc->node, &c->principal, q->bytes, true);
+        put_query_result(call, q->result);
     }
-    if (read != NULL)
-        archive_read_start(read, on_archive, call);
-    else if (!is_parked)
+    query_release(q);
+    if (!is_parked)
         call_delete(call);
 }
 
-void rpc_run_local_query(struct rpc_call *call, struct assent_bytes query)
+static void run_query(struct rpc_call *call, bool is_current)
 {
-    call->wait.read.index = call->connection->rpc->node->applied_index;
-    call->wait.read.term = call->connection->rpc->node->term;
-    run_query(call, query);
+    call->wait.query = (struct query){.data = call,
+                                      .node = call->connection->rpc->node,
+                                      .principal = &call->connection->principal,
+                                      .bytes = {call->query, call->query_size},
+                                      .reads_outbox = is_current,
+                                      .reads_archive = true,
+                                      .cb = advance_query};
+    advance_query(&call->wait.query);
 }
 
-static void on_outbox_row(void *data, struct assent_bytes result)
+void rpc_run_local_query(struct rpc_call *call)
 {
-    struct rpc_call *call = data;
-    if (result.size == 0 && !call->connection->link.closing)
-        run_query(call, (struct assent_bytes){call->query, call->query_size});
-    else
-        on_archive(call, result);
-}
-
-/* An xid that the state lacks may be that of a row in an outbox table. */
-static void run_current_query(struct rpc_call *call)
-{
-    struct rpc_connection *c = call->connection;
-    const struct assent_bytes query = {call->query, call->query_size};
-    char why[WHY_BYTES_MAX];
-    call->reader = (struct request_reader){.keys = NULL};
-    if (request_authorize(c->rpc->node, &c->principal, query, true, why, sizeof why) != ASSENT_OK ||
-        !outbox_lookup_start(c->rpc->node, query, on_outbox_row, call))
-        run_query(call, query);
+    call->index = call->connection->rpc->node->applied_index;
+    call->term = call->connection->rpc->node->term;
+    run_query(call, false);
 }
 
 static void on_query(struct read_wait *wait, int status)
 {
     struct rpc_call *call = wait->data;
     if (status == ASSENT_OK && !call->connection->link.closing) {
+        call->index = wait->index;
+        call->term = wait->term;
         if (call->stale)
-            rpc_run_local_query(call, (struct assent_bytes){call->query, call->query_size});
+            rpc_run_local_query(call);
         else
-            run_current_query(call);
+            run_query(call, true);
         return;
     }
     if (status != ASSENT_OK)
@@ -316,15 +290,10 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
     if (status == ASSENT_OK &&
         !serves_it(c->link.serves, serves_command(command.type, false), why, sizeof why))
         status = ASSENT_FORBIDDEN;
-    if (status == ASSENT_OK &&
-        command.level > upgrade_level(&rpc->node->upgrade)) /* before the first election it is not known */
-        status = rpc->node->leader == 0 ? ASSENT_NOT_LEADER : ASSENT_UPGRADE_PENDING;
     const char *refusal = why;
-    if (status == ASSENT_OK)
-        status = admission_check(rpc->node, bytes, &refusal);
     if (status == ASSENT_OK) {
         struct rpc_call *call = call_new(c, id);
-        call->wait.propose.data = call;
+        call->wait.proposal = (struct proposal){.data = call};
         call->reader = request_make_reader(rpc->node, &c->principal, bytes, false);
         void *respelled = command_respell(&command, &bytes), *sealed;
         void *named = request_add_caller(&c->principal, upgrade_level(&rpc->node->upgrade), &bytes);
@@ -332,7 +301,9 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         if (status == ASSENT_OK)
             status = reserve_call(call, bytes.size, why, sizeof why);
         if (status == ASSENT_OK)
-            status = outbox_order_propose(rpc->node, &call->wait.propose, bytes, on_command);
+            status = propose_command(&call->wait.proposal, rpc->node, 0, bytes, on_command);
+        if (call->wait.proposal.why != NULL)
+            refusal = call->wait.proposal.why;
         free(sealed);
         free(named);
         free(respelled);
@@ -363,12 +334,8 @@ static void start_query(struct rpc_connection *c, uint64_t id, struct assent_byt
     void *respelled = query_respell(&command, &bytes);
     struct rpc_call *call = call_new(c, id);
     rpc_open_wait(call, &command);
-    if (stale && call->query_wait == NULL && !read_gate_is_busy(rpc->node->reads)) {
-        rpc_run_local_query(call, bytes);
-        free(respelled);
-        return;
-    }
-    if (reserve_call(call, bytes.size, why, sizeof why) != ASSENT_OK) {
+    const bool waits = !stale || call->query_wait != NULL || read_gate_is_busy(rpc->node->reads);
+    if (waits && reserve_call(call, bytes.size, why, sizeof why) != ASSENT_OK) {
         free(respelled);
         call_delete(call);
         put_failed(c, id, ASSENT_BUSY, why);
@@ -382,7 +349,9 @@ static void start_query(struct rpc_connection *c, uint64_t id, struct assent_byt
     call->stale = stale;
     free(respelled);
     call->wait.read.data = call;
-    if (stale)
+    if (!waits)
+        rpc_run_local_query(call);
+    else if (stale)
         read_gate_defer(rpc->node->reads, &call->wait.read, on_query);
     else
         read_gate_wait(rpc->node->reads, &call->wait.read, on_query);

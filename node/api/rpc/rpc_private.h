@@ -9,6 +9,7 @@
 
 #include "common/codec/commands/all.h"
 #include "common/codec/frame.h"
+#include "node/api/request/query.h"
 #include "node/api/request/request_access.h"
 #include "node/api/rpc/rpc.h"
 #include "node/api/tcp/tcp_door.h"
@@ -44,10 +45,12 @@ struct rpc_call {
     struct client *identity;
     struct request_buffer buffer; /* the command or query */
     union {
-        struct raftlog_propose propose;
+        struct proposal proposal;
+        struct query query;
         struct read_wait read;
         struct tso_wait tso;
     } wait;
+    uint64_t index, term;         /* of the state that a query reads */
     struct request_reader reader; /* of the result */
     uint8_t *query;               /* `small` or from malloc */
     size_t query_size;
@@ -85,7 +88,7 @@ void rpc_end_waits(struct rpc *rpc, uint64_t now_ms);
 /* ---- rpc_frame.c ---- */
 
 /* Run a query on what this node has applied.  Takes the call. */
-void rpc_run_local_query(struct rpc_call *call, struct assent_bytes query);
+void rpc_run_local_query(struct rpc_call *call);
 
 /* A decoded frame of a client. */
 void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, const struct codec_node *list);

@@ -21,7 +21,7 @@ static void resume_call(struct rpc_wait *w)
 {
     w->is_parked = false;
     LIST_REMOVE(w, link);
-    rpc_run_local_query(w->call, (struct assent_bytes){w->call->query, w->call->query_size});
+    rpc_run_local_query(w->call);
 }
 
 static void on_seen(struct event_watch *watch, bool lost)

@@ -3,57 +3,50 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/queue.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/commands/all.h"
 #include "common/codec/prepared.h"
 #include "node/archive/decisions.h"
-#include "node/leader/checks/decision_check.h"
-#include "node/leader/checks/throttle.h"
 #include "node/replica/context.h"
 #include "statemachine/move.h"
 
 struct archive_check {
-    LIST_ENTRY(archive_check) link; /* while `request` is under way */
     struct node *node;
-    struct raftlog_propose *req;
-    raftlog_propose_cb cb;
+    struct proposal *proposal;
     struct databases_request *request;
     struct raftlog_propose settle;
     json_t *wanted;       /* for archive_find_decisions() */
     json_t *contradicted; /* pairs of xid and archived decision that are still to be proposed */
-    struct codec_arena arena;
-    struct command command;
-    size_t size;
-    uint8_t bytes[];
 };
 
 static void free_check(struct archive_check *check)
 {
     json_decref(check->wanted);
     json_decref(check->contradicted);
-    codec_arena_close(&check->arena);
     free(check);
 }
 
-static void end_check(struct archive_check *check, int status, struct assent_bytes result)
+static void end_check(struct archive_check *check, int status, const char *why)
 {
-    check->req->index = check->req->term = 0;
-    check->cb(check->req, status, result);
+    proposal_resume(check->proposal, status, why);
     free_check(check);
+}
+
+static struct assent_bytes get_namespace(const struct archive_check *check)
+{
+    return proposal_decode(check->proposal)->session.ns;
 }
 
 static struct assent_bytes get_argument(const struct archive_check *check, uint32_t field)
 {
-    return codec_as_bytes(codec_at(check->command.args, field));
+    return arg_bytes(proposal_decode(check->proposal), field);
 }
 
 static struct assent_bytes get_decision(const struct archive_check *check)
 {
     return get_argument(check,
-                        check->command.type == COMMAND_TXN_ACT ? TXN_ACT_DECISION : TXN_ACT_MANY_DECISION);
+                        check->proposal->type == COMMAND_TXN_ACT ? TXN_ACT_DECISION : TXN_ACT_MANY_DECISION);
 }
 
 /* NULL for an empty text. */
@@ -80,8 +73,8 @@ static void want_unknown(struct archive_check *check)
     const char *status;
     if (stored.size == 0) {
         if (!prepared_read(&id, get_argument(check, TXN_RESOLVE_PREPARED_ID)) || !sm_owns_prepared(sm, &id) ||
-            (id.xid_size > 0 && !bytes_equal(check->command.session.ns,
-                                             (struct assent_bytes){(const uint8_t *)id.ns, id.ns_size})))
+            (id.xid_size > 0 &&
+             !bytes_equal(get_namespace(check), (struct assent_bytes){(const uint8_t *)id.ns, id.ns_size})))
             return; /* the log refuses it */
         stored = (struct assent_bytes){found, sm_prepared_xid(sm, &id, found)};
         xid = (struct assent_bytes){(const uint8_t *)id.xid, id.xid_size};
@@ -110,7 +103,7 @@ static void want_if_in_doubt(struct archive_check *check, const struct codec_nod
 static void write_query(const struct archive_check *check, struct assent_bytes xid,
                         struct codec_writer *query)
 {
-    const struct command_session session = {.kind = SESSION_NONE, .ns = check->command.session.ns};
+    const struct command_session session = {.kind = SESSION_NONE, .ns = get_namespace(check)};
     if (xid.size > 0) {
         command_begin(query, QUERY_TXN, &session, 1);
         codec_text(query, xid);
@@ -118,7 +111,8 @@ static void write_query(const struct archive_check *check, struct assent_bytes x
     }
     command_begin(query, QUERY_TXN_LIST, &session, QUERY_TXN_LIST_NR);
     for (uint32_t i = 0; i < QUERY_TXN_LIST_NR; i++) {
-        const struct codec_node *value = codec_at(check->command.args, TXN_ACT_MANY_FILTER + i);
+        const struct codec_node *value =
+            codec_at(proposal_decode(check->proposal)->args, TXN_ACT_MANY_FILTER + i);
         if (i == QUERY_TXN_LIST_OUTCOME && codec_kind(value) == CODEC_NIL)
             codec_cstr(query, "IN_DOUBT");
         else
@@ -147,10 +141,10 @@ static void want_queried(struct archive_check *check, struct assent_bytes xid)
 
 static void want_in_doubt(struct archive_check *check)
 {
-    const struct codec_node *previewed = codec_at(check->command.args, TXN_ACT_MANY_ONLY);
+    const struct codec_node *previewed = codec_at(proposal_decode(check->proposal)->args, TXN_ACT_MANY_ONLY);
     if (get_decision(check).size == 0) /* another action than settle */
         return;
-    if (check->command.type == COMMAND_TXN_ACT)
+    if (check->proposal->type == COMMAND_TXN_ACT)
         want_queried(check, scoped_name(get_argument(check, TXN_ACT_XID), NULL));
     else if (codec_kind(previewed) == CODEC_NIL)
         want_queried(check, bytes_of(""));
@@ -175,7 +169,8 @@ static void respond_commit(struct archive_check *check, const struct assent_byte
     codec_pair_text(&w, "status", row[DECISION_STATUS]);
     codec_pair_bool(&w, "presumed", false);
     codec_nil(&w);
-    end_check(check, ASSENT_OK, codec_written(&w));
+    proposal_respond(check->proposal, codec_written(&w));
+    free_check(check);
     codec_writer_close(&w);
 }
 
@@ -189,7 +184,7 @@ static void on_settled(struct raftlog_propose *req, int status, struct assent_by
     struct codec_arena arena;
     struct result result = {.code = ASSENT_MALFORMED};
     if (status != ASSENT_OK) { /* the operator's command was not proposed, and may be repeated */
-        end_check(check, status == ASSENT_UNKNOWN_OUTCOME ? ASSENT_NOT_LEADER : status, bytes_of(""));
+        end_check(check, status == ASSENT_UNKNOWN_OUTCOME ? ASSENT_NOT_LEADER : status, NULL);
         return;
     }
     codec_arena_init(&arena);
@@ -202,12 +197,12 @@ static void on_settled(struct raftlog_propose *req, int status, struct assent_by
     if (result.code == ASSENT_OK)
         propose_next(check);
     else
-        end_check(check, ASSENT_CONFLICT, bytes_of(detail));
+        end_check(check, ASSENT_CONFLICT, detail);
 }
 
 static int propose_settle(struct archive_check *check, const json_t *pair)
 {
-    const struct command_session session = {.kind = SESSION_NONE, .ns = check->command.session.ns};
+    const struct command_session session = {.kind = SESSION_NONE, .ns = get_namespace(check)};
     struct codec_writer w;
     struct command_fields f = {.w = &w, .n = TXN_ACT_DECISION + 1};
     codec_writer_init(&w);
@@ -227,34 +222,23 @@ static int propose_settle(struct archive_check *check, const json_t *pair)
 static void propose_next(struct archive_check *check)
 {
     const json_t *pair = json_array_get(check->contradicted, 0);
-    if (!check->node->ready) { /* it no longer leads, so its state may be replaced while it is read */
-        end_check(check, ASSENT_NOT_LEADER, bytes_of(""));
-        return;
-    }
-    const int status =
-        pair != NULL ? propose_settle(check, pair)
-                     : decision_check_propose(check->node, check->req,
-                                              (struct assent_bytes){check->bytes, check->size}, check->cb);
+    const int status = pair != NULL ? propose_settle(check, pair) : ASSENT_OK;
     node_wake(check->node);
-    if (status != ASSENT_OK)
-        end_check(check, status, bytes_of(""));
-    else if (pair == NULL)
-        free_check(check);
+    if (pair == NULL || status != ASSENT_OK)
+        end_check(check, status, NULL);
 }
 
 static void on_found(void *data, const struct databases_answer *answer)
 {
     struct archive_check *check = data;
-    LIST_REMOVE(check, link);
     if (answer->outcome != SM_OUTCOME_SUCCESS || answer->more) {
         log_write(&check->node->logger, LOG_WARNING, "archive_read_failed", "err=%s", answer->error);
-        end_check(check, ASSENT_ARCHIVE_UNAVAILABLE,
-                  bytes_of("the archive may hold the decision, and cannot be read"));
+        end_check(check, ASSENT_ARCHIVE_UNAVAILABLE, "the archive may hold the decision, and cannot be read");
         return;
     }
     for (size_t i = 0; i < answer->rows; i++) {
         const struct assent_bytes *row = &answer->cells[i * DECISION_COLUMNS];
-        if (check->command.type == COMMAND_TXN_RESOLVE) {
+        if (check->proposal->type == COMMAND_TXN_RESOLVE) {
             if (!bytes_equal(row[DECISION_DECISION], bytes_of("commit")))
                 break;
             respond_commit(check, row);
@@ -269,65 +253,38 @@ static void on_found(void *data, const struct databases_answer *answer)
 
 /* ---- the beginning ---- */
 
-/* ASSENT_NOT_FOUND: the command needs no check. */
 static int start_check(struct archive_check *check, const struct sm_archive *archive)
 {
-    char why[128];
-    if (command_decode_committed(&check->arena, (struct assent_bytes){check->bytes, check->size},
-                                 &check->command, why, sizeof why) != ASSENT_OK)
-        return ASSENT_NOT_FOUND;
-    if (check->command.type == COMMAND_TXN_RESOLVE)
+    if (check->proposal->type == COMMAND_TXN_RESOLVE)
         want_unknown(check);
     else
         want_in_doubt(check);
     if (json_array_size(check->wanted) == 0)
-        return ASSENT_NOT_FOUND;
-    if (check->node->databases == NULL)
-        return ASSENT_SHUTDOWN;
-    check->request = archive_find_decisions(check->node->databases, archive, check->command.session.ns,
+        return ASSENT_OK;
+    check->request = archive_find_decisions(check->node->databases, archive, get_namespace(check),
                                             check->wanted, on_found, check);
-    if (check->request == NULL)
-        return ASSENT_NOMEM;
-    LIST_INSERT_HEAD(&check->node->archive_checks, check, link);
-    return ASSENT_OK;
+    return check->request != NULL ? PROPOSAL_WAITS : ASSENT_NOMEM;
 }
 
-int archive_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                          raftlog_propose_cb cb)
+int archive_check_run(struct proposal *p)
 {
-    const uint32_t type = command_type(command);
     struct sm_archive archive;
-    if (node->role != RAFTLOG_LEADER || (type != COMMAND_TXN_RESOLVE && type != COMMAND_TXN_ACT &&
-                                         type != COMMAND_TXN_ACT_MANY && type != COMMAND_TXN_RESUME))
-        return throttle_propose(node, req, command, cb);
-    if (!node->ready ||
-        upgrade_holds_calls(&node->upgrade)) /* its state does not show yet what is in doubt */
-        return ASSENT_NO_LEADER;
-    if (type == COMMAND_TXN_RESUME || !sm_archive_load(node->sm, &archive) || archive.previous_stream == 0)
-        return decision_check_propose(node, req, command, cb);
-    struct archive_check *check = malloc(sizeof *check + command.size);
+    if (!sm_archive_load(p->node->sm, &archive) || archive.previous_stream == 0)
+        return ASSENT_OK;
+    struct archive_check *check = p->state = malloc(sizeof *check);
     if (check == NULL)
         return ASSENT_NOMEM;
-    *check = (struct archive_check){.node = node,
-                                    .req = req,
-                                    .cb = cb,
-                                    .wanted = json_array(),
-                                    .contradicted = json_array(),
-                                    .size = command.size};
-    memcpy(check->bytes, command.base, command.size);
-    codec_arena_init(&check->arena);
+    *check = (struct archive_check){
+        .node = p->node, .proposal = p, .wanted = json_array(), .contradicted = json_array()};
     const int status = start_check(check, &archive);
-    if (status != ASSENT_OK)
+    if (status != PROPOSAL_WAITS)
         free_check(check);
-    return status == ASSENT_NOT_FOUND ? decision_check_propose(node, req, command, cb) : status;
+    return status;
 }
 
-void archive_checks_cancel(struct node *node)
+void archive_check_cancel(struct proposal *p)
 {
-    struct archive_check *check;
-    while ((check = LIST_FIRST(&node->archive_checks)) != NULL) {
-        LIST_REMOVE(check, link);
-        databases_drop(check->request);
-        end_check(check, ASSENT_SHUTDOWN, bytes_of(""));
-    }
+    struct archive_check *check = p->state;
+    databases_drop(check->request);
+    free_check(check);
 }

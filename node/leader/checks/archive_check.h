@@ -9,16 +9,9 @@
 #ifndef NODE_ARCHIVE_CHECK_H
 #define NODE_ARCHIVE_CHECK_H
 
-#include "raftlog/raftlog.h"
+#include "node/leader/checks/proposal.h"
 
-struct node;
-
-/* decision_check_propose() with that check.  When `cb` gets an error, its `result` is empty or a message
- * that a zero byte follows. */
-int archive_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                          raftlog_propose_cb cb);
-
-/* The node closes: the commands that wait for the archive end with SHUTDOWN. */
-void archive_checks_cancel(struct node *node);
+int archive_check_run(struct proposal *p);
+void archive_check_cancel(struct proposal *p);
 
 #endif /* NODE_ARCHIVE_CHECK_H */

@@ -15,6 +15,7 @@
 #include "common/codec/text.h"
 #include "node/base/json.h"
 #include "node/databases/payload.h"
+#include "node/replica/context.h"
 #include "node/seal/seal.h"
 #include "statemachine/statemachine.h"
 
@@ -217,25 +218,47 @@ static int check_execution(const struct codec_node *parameters, const struct sea
     return readable ? ASSENT_OK : ASSENT_BUSY;
 }
 
-int business_check_command(struct sm *sm, const struct seal *seal, struct assent_bytes bytes,
-                           struct codec_writer *out, const char **why)
+static int add_verdict(struct proposal *p, struct assent_bytes declared, uint64_t digest)
 {
     char violation[BUSINESS_VIOLATION_BYTES_MAX] = "";
+    const struct command *command = proposal_decode(p);
     struct codec_arena arena;
-    struct command command;
-    struct assent_bytes declared = {NULL, 0};
-    uint64_t digest = 0;
+    struct codec_writer checked;
     codec_arena_init(&arena);
-    int status = command_decode_committed(&arena, bytes, &command, NULL, 0); /* a listener has checked it */
-    if (status == ASSENT_OK)
-        declared = sm_business_parameters(sm, arg_bytes(&command, BUSINESS_EXECUTE_TYPE), &digest);
-    if (declared.size > 0)
-        status = check_execution(codec_parse(&arena, declared), seal, command.session.ns,
-                                 arg_bytes(&command, BUSINESS_EXECUTE_DATA), violation);
-    if (declared.size > 0 && status == ASSENT_OK)
-        write_verdict(out, bytes, &command, digest, violation);
+    codec_writer_init(&checked);
+    int status = check_execution(codec_parse(&arena, declared), p->node->seal, command->session.ns,
+                                 arg_bytes(command, BUSINESS_EXECUTE_DATA), violation);
+    if (status == ASSENT_OK) {
+        write_verdict(&checked, p->bytes, command, digest, violation);
+        status = proposal_replace(p, codec_written(&checked));
+    } else if (status == ASSENT_BUSY) {
+        p->why = "the leader cannot check businessData: it lacks its key (seal-key-file)";
+    }
+    codec_writer_close(&checked);
     codec_arena_close(&arena);
-    *why = status == ASSENT_BUSY ? "the leader cannot check businessData: it lacks its key (seal-key-file)"
-                                 : NULL;
-    return codec_written(out).size > ASSENT_COMMAND_BYTES_MAX ? ASSENT_TOO_LARGE : status;
+    return status;
+}
+
+int business_check_run(struct proposal *p)
+{
+    uint64_t digest = 0;
+    proposal_keep(p);
+    proposal_watch_end(p);
+    const struct assent_bytes type = arg_bytes(proposal_decode(p), BUSINESS_EXECUTE_TYPE);
+    const struct assent_bytes declared = sm_business_parameters(p->node->sm, type, &digest);
+    return declared.size > 0 ? add_verdict(p, declared, digest) : ASSENT_OK;
+}
+
+/* Apply responds BUSY if the verdict is outdated. */
+bool business_check_end(struct proposal *p, int status, struct assent_bytes result)
+{
+    constexpr uint32_t repetitions_max = 2;
+    struct codec_arena arena;
+    struct result decoded;
+    if (status != ASSENT_OK || p->repetitions == repetitions_max)
+        return false;
+    codec_arena_init(&arena);
+    const bool is_outdated = result_decode(&arena, result, &decoded) && decoded.code == ASSENT_BUSY;
+    codec_arena_close(&arena);
+    return is_outdated;
 }

@@ -15,16 +15,9 @@
 #ifndef NODE_COMMIT_CHECK_H
 #define NODE_COMMIT_CHECK_H
 
-#include "raftlog/raftlog.h"
+#include "node/leader/checks/proposal.h"
 
-struct node;
-
-/* raftlog_propose() for the commands of clients.  When `cb` gets an error, its `result` is empty or a message
- * that a zero byte follows. */
-int commit_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                         raftlog_propose_cb cb);
-
-/* The node closes: the commits that wait for a database end with SHUTDOWN. */
-void commit_checks_cancel(struct node *node);
+int commit_check_run(struct proposal *p);
+void commit_check_cancel(struct proposal *p);
 
 #endif /* NODE_COMMIT_CHECK_H */

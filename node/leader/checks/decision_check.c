@@ -1,4 +1,4 @@
-/* Reads the evidence of one transaction after the other, then proposes the command with it. */
+/* Reads the evidence of one transaction after the other, then adds it to the command. */
 #include "node/leader/checks/decision_check.h"
 
 #include <stdlib.h>
@@ -20,8 +20,7 @@ struct subject {
 
 struct decision_check {
     struct node *node;
-    struct raftlog_propose *req;
-    raftlog_propose_cb cb;
+    struct proposal *proposal;
     struct resource_call call;
     bool starting, waiting; /* in evidence_summarize(); for its callback */
     int status;
@@ -29,22 +28,17 @@ struct decision_check {
     struct subject *subjects;
     uint32_t n, capacity, next;
     bool full;
-    struct assent_bytes branch; /* borrowed from `command` */
+    struct assent_bytes branch; /* borrowed from the command */
     uint32_t root;              /* the subject that `summary` belongs to */
     struct evidence_summary summary;
     struct codec_writer entries; /* of the evidence, one after the other */
     uint32_t n_entries, evidence_at;
-    struct codec_arena arena;
-    struct command command;
-    size_t size;
-    uint8_t bytes[];
 };
 
 static void free_check(struct decision_check *check)
 {
     free(check->subjects);
     codec_writer_close(&check->entries);
-    codec_arena_close(&check->arena);
     free(check);
 }
 
@@ -88,17 +82,17 @@ static void write_entry(struct decision_check *check)
     check->root = check->next;
 }
 
-static int propose_command(struct decision_check *check)
+static int add_evidence(struct decision_check *check)
 {
-    struct assent_bytes bytes = {check->bytes, check->size};
+    struct proposal *p = check->proposal;
+    struct assent_bytes bytes = p->bytes;
     struct codec_writer list;
     codec_writer_init(&list);
     codec_list(&list, check->n_entries);
     if (check->n_entries > 0)
         codec_raw(&list, codec_written(&check->entries));
-    void *copy = command_set_field(&check->command, check->evidence_at, codec_written(&list), &bytes);
-    const int status = raftlog_propose(check->node->log, check->req, bytes, check->cb);
-    node_wake(check->node);
+    void *copy = command_set_field(proposal_decode(p), check->evidence_at, codec_written(&list), &bytes);
+    const int status = proposal_replace(p, bytes);
     free(copy);
     codec_writer_close(&list);
     return status;
@@ -107,7 +101,7 @@ static int propose_command(struct decision_check *check)
 static void on_summarized(struct resource_call *call, int status, struct codec_writer *result,
                           const char *detail);
 
-/* Go on until a database has to be waited for (`waiting`), or the command is proposed, or either fails. */
+/* Go on until a database has to be waited for (`waiting`), or the command has its evidence, or either fails. */
 static int advance_check(struct decision_check *check)
 {
     while (check->status == ASSENT_OK && check->next < check->n) {
@@ -125,9 +119,9 @@ static int advance_check(struct decision_check *check)
                            &check->summary, on_summarized);
         check->starting = false;
         if (check->waiting)
-            return ASSENT_OK;
+            return PROPOSAL_WAITS;
     }
-    return check->status == ASSENT_OK ? propose_command(check) : check->status;
+    return check->status == ASSENT_OK ? add_evidence(check) : check->status;
 }
 
 static void on_summarized(struct resource_call *call, int status, struct codec_writer *result,
@@ -143,42 +137,27 @@ static void on_summarized(struct resource_call *call, int status, struct codec_w
     if (check->starting)
         return;
     status = advance_check(check);
-    if (status != ASSENT_OK) {
-        check->req->index = check->req->term = 0;
-        check->cb(check->req, status, bytes_of(""));
-    }
-    if (!check->waiting)
+    if (status != PROPOSAL_WAITS) {
+        proposal_resume(check->proposal, status, NULL);
         free_check(check);
+    }
 }
 
-static bool is_action(uint32_t type)
+int decision_check_run(struct proposal *p)
 {
-    return type == COMMAND_TXN_ACT || type == COMMAND_TXN_ACT_MANY || type == COMMAND_TXN_RESUME;
-}
-
-int decision_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                           raftlog_propose_cb cb)
-{
-    char why[128];
-    if (!is_action(command_type(command)) || sm_resources_tag(node->sm) == 0)
-        return raftlog_propose(node->log, req, command, cb);
-    struct decision_check *check = malloc(sizeof *check + command.size);
+    struct node *node = p->node;
+    if (sm_resources_tag(node->sm) == 0)
+        return ASSENT_OK;
+    struct decision_check *check = malloc(sizeof *check);
     if (check == NULL)
         return ASSENT_NOMEM;
-    *check = (struct decision_check){
-        .node = node, .req = req, .cb = cb, .begun_ms = uv_now(node->loop), .size = command.size};
-    memcpy(check->bytes, command.base, command.size);
+    *check = (struct decision_check){.node = node, .proposal = p, .begun_ms = uv_now(node->loop)};
     codec_writer_init(&check->entries);
-    codec_arena_init(&check->arena);
-    int status = command_decode_committed(&check->arena, (struct assent_bytes){check->bytes, check->size},
-                                          &check->command, why, sizeof why);
-    if (status == ASSENT_OK) {
-        check->evidence_at =
-            sm_list_subjects(node->sm, &check->command, node_elapsed_us(node), add_subject, check);
-        status =
-            check->evidence_at != 0 ? advance_check(check) : raftlog_propose(node->log, req, command, cb);
-    }
-    if (!check->waiting)
+    proposal_keep(p);
+    check->evidence_at =
+        sm_list_subjects(node->sm, proposal_decode(p), node_elapsed_us(node), add_subject, check);
+    const int status = check->evidence_at != 0 ? advance_check(check) : ASSENT_OK;
+    if (status != PROPOSAL_WAITS)
         free_check(check);
     return status;
 }

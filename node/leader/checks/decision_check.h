@@ -5,13 +5,9 @@
 #ifndef NODE_DECISION_CHECK_H
 #define NODE_DECISION_CHECK_H
 
-#include "raftlog/raftlog.h"
+#include "node/leader/checks/proposal.h"
 
-struct node;
-
-/* raftlog_propose() with that evidence.  When `cb` gets an error, its `result` is empty.
- * resource_calls_fail() ends the commands that wait for a database. */
-int decision_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                           raftlog_propose_cb cb);
+/* resource_calls_fail() ends the commands that wait for a database. */
+int decision_check_run(struct proposal *p);
 
 #endif /* NODE_DECISION_CHECK_H */

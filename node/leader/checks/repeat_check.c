@@ -85,21 +85,17 @@ static uint64_t find_original(struct node *node, struct assent_bytes command)
     return found ? original.id : 0;
 }
 
-int repeat_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                         raftlog_propose_cb cb)
+int repeat_check_run(struct proposal *p)
 {
-    if (node->seal == NULL || node->role != RAFTLOG_LEADER || !seal_covers_command(command_type(command)))
-        return raftlog_propose(node->log, req, command, cb);
-    if (!node->ready) /* its state may lack the original */
-        return ASSENT_NO_LEADER;
-    const uint64_t original = find_original(node, command);
+    const bool has_secrets = p->node->seal != NULL && seal_covers_command(p->type);
+    const uint64_t original = has_secrets ? find_original(p->node, p->bytes) : 0;
     if (original == 0)
-        return raftlog_propose(node->log, req, command, cb);
+        return ASSENT_OK;
     struct codec_writer w;
     codec_writer_init(&w);
     repeat_write_prefix(&w, original);
-    codec_raw(&w, command);
-    const int status = raftlog_propose(node->log, req, codec_written(&w), cb);
+    codec_raw(&w, p->bytes);
+    const int status = proposal_replace(p, codec_written(&w));
     codec_writer_close(&w);
     return status;
 }

@@ -3,12 +3,8 @@
 #ifndef NODE_REPEAT_CHECK_H
 #define NODE_REPEAT_CHECK_H
 
-#include "raftlog/raftlog.h"
+#include "node/leader/checks/proposal.h"
 
-struct node;
-
-/* raftlog_propose() for a client's command that may hold secrets. */
-int repeat_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                         raftlog_propose_cb cb);
+int repeat_check_run(struct proposal *p);
 
 #endif /* NODE_REPEAT_CHECK_H */

@@ -1,14 +1,9 @@
 /* The queue of new transactions, and its limit; see throttle.h. */
 #include "node/leader/checks/throttle.h"
 
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
-#include "common/codec/bytes.h"
 #include "node/base/busy_time.h"
-#include "node/leader/checks/proposal.h"
-#include "node/leader/checks/repeat_check.h"
 #include "node/replica/context.h"
 #include "statemachine/backlog.h"
 #include "statemachine/expansion.h"
@@ -20,16 +15,6 @@
 #define BUSY_PERCENT 85u
 /* Nothing more is admitted while the admitted commands expand to this much. */
 #define EXPANSION_BYTES_MAX (UINT64_C(4) << 20)
-
-struct throttle_ticket {
-    STAILQ_ENTRY(throttle_ticket) link;
-    struct throttle *throttle;
-    struct wrapped_proposal proposal;
-    uint64_t arrived_ms;
-    uint64_t expansion_bytes;
-    size_t size;
-    uint8_t command[];
-};
 
 /* ---- the limit ---- */
 
@@ -64,51 +49,40 @@ static bool has_capacity(const struct throttle *t)
 
 /* ---- the queue ---- */
 
-static void end_ticket(struct throttle_ticket *ticket, int status, struct assent_bytes result)
-{
-    proposal_finish(&ticket->proposal, status, result);
-    free(ticket);
-}
-
 static void on_timer(uv_timer_t *timer);
 
 /* The queue advances from the timer, so that one log entry takes the place of all that were just applied. */
-static void on_applied(struct raftlog_propose *req, int status, struct assent_bytes result)
+bool throttle_release(struct proposal *p, int, struct assent_bytes)
 {
-    struct throttle_ticket *ticket = req->data;
-    struct throttle *t = ticket->throttle;
+    struct throttle *t = p->node->throttle;
     t->admitted--;
-    t->expansion_bytes -= ticket->expansion_bytes;
+    t->expansion_bytes -= p->ticket.expansion_bytes;
     if (t->waiting > 0)
         uv_timer_start(&t->timer, on_timer, 0, ADJUST_MS);
-    end_ticket(ticket, status, result);
+    return false;
 }
 
-static int admit_ticket(struct throttle_ticket *ticket, struct assent_bytes command)
+static void count_admission(struct throttle *t, struct proposal *p)
 {
-    const int status =
-        repeat_check_propose(ticket->throttle->node, &ticket->proposal.inner, command, on_applied);
-    if (status == ASSENT_OK) {
-        ticket->throttle->admitted++;
-        ticket->throttle->expansion_bytes += ticket->expansion_bytes;
-    }
-    return status;
+    t->admitted++;
+    t->expansion_bytes += p->ticket.expansion_bytes;
+    proposal_watch_end(p);
 }
 
-static struct throttle_ticket *take_ticket(struct throttle *t)
+static struct proposal *take_first(struct throttle *t)
 {
-    struct throttle_ticket *ticket = STAILQ_FIRST(&t->queue);
-    STAILQ_REMOVE_HEAD(&t->queue, link);
+    struct proposal *p = STAILQ_FIRST(&t->queue);
+    STAILQ_REMOVE_HEAD(&t->queue, ticket.link);
     t->waiting--;
-    t->queue_bytes -= ticket->size;
-    t->waited_ms += uv_now(t->node->loop) - ticket->arrived_ms;
-    return ticket;
+    t->queue_bytes -= p->bytes.size;
+    t->waited_ms += uv_now(t->node->loop) - p->ticket.arrived_ms;
+    return p;
 }
 
 /* Has the first command waited for this part of request-timeout-ms? */
 static bool has_waited(const struct throttle *t, uint64_t divisor)
 {
-    return t->waiting > 0 && uv_now(t->node->loop) - STAILQ_FIRST(&t->queue)->arrived_ms >=
+    return t->waiting > 0 && uv_now(t->node->loop) - STAILQ_FIRST(&t->queue)->ticket.arrived_ms >=
                                  t->node->config->request_timeout_ms / divisor;
 }
 
@@ -128,14 +102,13 @@ static void on_timer(uv_timer_t *timer)
         adjust_limit(t);
     while (t->waiting > 0) {
         if (!node->ready) {
-            end_ticket(take_ticket(t), ASSENT_NOT_LEADER, bytes_of(""));
+            proposal_resume(take_first(t), ASSENT_NOT_LEADER, NULL);
         } else if (has_waited(t, 2)) { /* refuse it before its request ends with an unknown outcome */
-            end_ticket(take_ticket(t), ASSENT_BUSY, bytes_of(count_refusal(t)));
+            proposal_resume(take_first(t), ASSENT_BUSY, count_refusal(t));
         } else if (has_capacity(t)) {
-            struct throttle_ticket *ticket = take_ticket(t);
-            const int status = admit_ticket(ticket, (struct assent_bytes){ticket->command, ticket->size});
-            if (status != ASSENT_OK)
-                end_ticket(ticket, status, bytes_of(""));
+            struct proposal *p = take_first(t);
+            count_admission(t, p);
+            proposal_resume(p, ASSENT_OK, NULL);
         } else {
             break;
         }
@@ -145,49 +118,39 @@ static void on_timer(uv_timer_t *timer)
     node_wake(node);
 }
 
-int throttle_check(struct node *node, struct assent_bytes command, const char **why)
+int throttle_check_overload(struct proposal *p)
 {
+    struct node *node = p->node;
     struct throttle *t = node->throttle;
     const bool full = has_waited(t, 4) || t->queue_bytes >= node->config->queue_mb << 20;
-    if (!full || !node->ready || !sm_may_begin_transaction(command) ||
-        !sm_begins_transaction(node->sm, command))
+    if (!full || !sm_may_begin_transaction(p->bytes) || !sm_begins_transaction(node->sm, p->bytes))
         return ASSENT_OK;
-    *why = count_refusal(t);
+    p->why = count_refusal(t);
     return ASSENT_BUSY;
 }
 
-int throttle_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                     raftlog_propose_cb cb)
+int throttle_admit(struct proposal *p)
 {
+    struct node *node = p->node;
     struct throttle *t = node->throttle;
-    if (!node->ready || !sm_may_begin_transaction(command))
-        return repeat_check_propose(node, req, command, cb);
+    if (!sm_may_begin_transaction(p->bytes))
+        return ASSENT_OK;
     adjust_limit(t);
     const bool waits = t->waiting > 0 || !has_capacity(t);
-    const uint64_t expansion_bytes = sm_estimate_expansion(node->sm, command);
-    if (waits ? !sm_begins_transaction(node->sm, command)
-              : t->limit == THROTTLE_LIFTED && expansion_bytes == 0)
-        return repeat_check_propose(node, req, command, cb);
-    struct throttle_ticket *ticket = malloc(sizeof *ticket + (waits ? command.size : 0));
-    if (ticket == NULL)
-        return ASSENT_NOMEM;
-    *ticket = (struct throttle_ticket){.throttle = t,
-                                       .proposal = proposal_wrap(req, cb, ticket),
-                                       .arrived_ms = uv_now(node->loop),
-                                       .expansion_bytes = expansion_bytes,
-                                       .size = command.size};
+    p->ticket.expansion_bytes = sm_estimate_expansion(node->sm, p->bytes);
+    if (waits ? !sm_begins_transaction(node->sm, p->bytes)
+              : t->limit == THROTTLE_LIFTED && p->ticket.expansion_bytes == 0)
+        return ASSENT_OK;
     if (!waits) {
-        const int status = admit_ticket(ticket, command);
-        if (status != ASSENT_OK)
-            free(ticket);
-        return status;
+        count_admission(t, p);
+        return ASSENT_OK;
     }
-    memcpy(ticket->command, command.base, command.size);
-    STAILQ_INSERT_TAIL(&t->queue, ticket, link);
-    t->queue_bytes += command.size;
+    p->ticket.arrived_ms = uv_now(node->loop);
+    STAILQ_INSERT_TAIL(&t->queue, p, ticket.link);
+    t->queue_bytes += p->bytes.size;
     if (t->waiting++ == 0)
         uv_timer_start(&t->timer, on_timer, ADJUST_MS, ADJUST_MS);
-    return ASSENT_OK;
+    return PROPOSAL_WAITS;
 }
 
 /* ---- begin and end ---- */
@@ -203,6 +166,6 @@ void throttle_init(struct throttle *t, struct node *node)
 void throttle_close(struct throttle *t)
 {
     while (t->waiting > 0)
-        end_ticket(take_ticket(t), ASSENT_SHUTDOWN, bytes_of(""));
+        proposal_resume(take_first(t), ASSENT_SHUTDOWN, NULL);
     uv_close((uv_handle_t *)&t->timer, NULL);
 }

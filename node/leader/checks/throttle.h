@@ -12,9 +12,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#include "raftlog/raftlog.h"
-
-struct node;
+#include "node/leader/checks/proposal.h"
 
 #define THROTTLE_LIFTED 4096u
 
@@ -24,7 +22,7 @@ struct throttle {
     uint64_t refused, waited_ms;
     /* private */
     struct node *node;
-    STAILQ_HEAD(, throttle_ticket) queue;
+    STAILQ_HEAD(, proposal) queue;
     uint64_t queue_bytes;
     uint32_t admitted;
     uint64_t expansion_bytes; /* of the admitted ones */
@@ -36,12 +34,11 @@ void throttle_init(struct throttle *t, struct node *node);
 /* After the log has closed.  The commands that still wait get SHUTDOWN. */
 void throttle_close(struct throttle *t);
 
-/* BUSY and a static message if the command would begin a transaction and the queue is too long. */
-int throttle_check(struct node *node, struct assent_bytes command, const char **why);
-/* repeat_check_propose(), at once or later.  A command that has waited too long is not proposed, and `cb`
- * gets BUSY and a message. */
-int throttle_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                     raftlog_propose_cb cb);
+/* BUSY if the command would begin a transaction and the queue is too long. */
+int throttle_check_overload(struct proposal *p);
+/* Passes the command at once or later.  One that has waited too long gets BUSY. */
+int throttle_admit(struct proposal *p);
+bool throttle_release(struct proposal *p, int status, struct assent_bytes result);
 
 /* The next limit.  `busy_percent`: of the event loop, since the last call. */
 uint32_t throttle_choose_limit(uint32_t limit, uint32_t busy_percent, uint64_t level0_files);

@@ -12,11 +12,10 @@
 #include <xxhash.h>
 
 #include "common/codec/bytes.h"
-#include "node/leader/checks/throttle.h"
 #include "node/replica/context.h"
 
 struct entry {
-    struct raftlog_propose propose;
+    struct proposal proposal;
     struct relay_table *table;
     char xid[sizeof((struct outbox_change *)NULL)->xid];
     uint64_t key_hash;
@@ -59,11 +58,11 @@ static void take_refusal(struct relay_table *t, const struct entry *entry, int c
         memcpy(t->batch->error, error, sizeof error);
 }
 
-static void on_applied(struct raftlog_propose *req, int status, struct assent_bytes bytes)
+static void on_applied(struct proposal *p, int status, struct assent_bytes bytes)
 {
-    struct entry *entry = req->data;
+    struct entry *entry = p->data;
     struct relay_table *t = entry->table;
-    struct result result = {.code = status, .detail = bytes};
+    struct result result = {.code = status, .detail = bytes_of(p->why != NULL ? p->why : "")};
     if (!relay_take_callback(t))
         return;
     struct node *node = t->relay->node;
@@ -84,23 +83,16 @@ static bool propose_row(struct relay_table *t, struct entry *entry, const struct
 {
     struct node *node = t->relay->node;
     char text[OUTBOX_ERROR_BYTES] = "";
-    const char *why = text;
     codec_writer_reset(command);
     int status = t->relay->encode(node, &t->table.stored, cells, bytes_of(before != NULL ? before->xid : ""),
                                   command, text);
+    entry->proposal.data = entry;
     if (status == ASSENT_OK)
-        status = upgrade_check(&node->upgrade, codec_written(command));
-    if (status == ASSENT_OK)
-        status = throttle_check(node, codec_written(command), &why);
-    if (status == ASSENT_OK)
-        status = room_check(node, codec_written(command), &why);
-    entry->propose.data = entry;
-    if (status == ASSENT_OK)
-        status = throttle_propose(node, &entry->propose, codec_written(command), on_applied);
+        status = t->relay->propose(&entry->proposal, node, 0, codec_written(command), on_applied);
     if (status == ASSENT_OK)
         t->callbacks++;
     else
-        take_refusal(t, entry, status, bytes_of(why));
+        take_refusal(t, entry, status, bytes_of(entry->proposal.why != NULL ? entry->proposal.why : text));
     return status == ASSENT_OK;
 }
 

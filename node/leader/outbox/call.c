@@ -39,7 +39,7 @@ static void finish_call(struct call *c, int status, struct codec_writer *result,
     if (!c->node->relay->closed)
         LIST_REMOVE(&c->job, link);
     if (c->kind == OUTBOX_CALL_REMOVE)
-        relay_end_removal(c->node->relay, c->table.stored.resource);
+        relay_end_removal(c->node->relay, bytes_of(c->table.stored.resource));
     c->cb(c->caller, status, result, detail);
     free(c);
 }

@@ -9,7 +9,7 @@
 #include "node/leader/outbox/relay_private.h"
 #include "node/replica/context.h"
 
-struct lookup {
+struct outbox_lookup {
     struct relay_job job; /* the first member */
     struct node *node;
     outbox_lookup_cb cb;
@@ -21,13 +21,14 @@ struct lookup {
     uint8_t query[];
 };
 
-static void finish_lookup(struct lookup *lookup, struct assent_bytes result)
+static void finish_lookup(struct outbox_lookup *lookup, struct assent_bytes result)
 {
-    lookup->cb(lookup->data, result);
+    if (lookup->cb != NULL)
+        lookup->cb(lookup->data, result);
     free(lookup);
 }
 
-static void fail_lookup(struct lookup *lookup, int status)
+static void fail_lookup(struct outbox_lookup *lookup, int status)
 {
     struct codec_writer w;
     codec_writer_init(&w);
@@ -38,12 +39,12 @@ static void fail_lookup(struct lookup *lookup, int status)
 
 static void cancel_lookup(struct relay_job *job)
 {
-    fail_lookup((struct lookup *)job, ASSENT_SHUTDOWN);
+    fail_lookup((struct outbox_lookup *)job, ASSENT_SHUTDOWN);
 }
 
 static void on_current(struct read_wait *wait, int status)
 {
-    struct lookup *lookup = wait->data;
+    struct outbox_lookup *lookup = wait->data;
     struct node *node = lookup->node;
     struct codec_writer result;
     if (status != ASSENT_OK || !node_sm_enter(node)) {
@@ -64,7 +65,7 @@ static void on_current(struct read_wait *wait, int status)
 /* A database that cannot be read leaves the message undecided. */
 static void on_row_read(void *data, const struct databases_answer *answer)
 {
-    struct lookup *lookup = data;
+    struct outbox_lookup *lookup = data;
     const bool is_read = answer->outcome == SM_OUTCOME_SUCCESS;
     const char *state = outbox_get_text(answer, 0, 0);
     const char *error = answer->outcome == SM_OUTCOME_ERROR ? answer->error
@@ -79,19 +80,20 @@ static void on_row_read(void *data, const struct databases_answer *answer)
     read_gate_wait(lookup->node->reads, &lookup->read, on_current);
 }
 
-bool outbox_lookup_start(struct node *node, struct assent_bytes query, outbox_lookup_cb cb, void *data)
+struct outbox_lookup *outbox_lookup_start(struct node *node, struct assent_bytes query, outbox_lookup_cb cb,
+                                          void *data)
 {
     char xid[SM_OUTBOX_XID_BYTES + 1];
     struct sm_outbox stored;
     struct outbox_table table;
     if (node->databases == NULL || node->relay->closed || !node_sm_enter(node))
-        return false;
+        return NULL;
     const bool found = sm_outbox_find_queried(node->sm, query, &stored, xid);
     node_sm_leave(node);
-    struct lookup *lookup = found ? malloc(sizeof *lookup + query.size) : NULL;
+    struct outbox_lookup *lookup = found ? malloc(sizeof *lookup + query.size) : NULL;
     if (lookup == NULL)
-        return false;
-    *lookup = (struct lookup){.job.cancel = cancel_lookup, .node = node, .cb = cb, .data = data};
+        return NULL;
+    *lookup = (struct outbox_lookup){.job.cancel = cancel_lookup, .node = node, .cb = cb, .data = data};
     lookup->size = query.size;
     memcpy(lookup->query, query.base, query.size);
     outbox_table_init(&table, &stored);
@@ -100,8 +102,14 @@ bool outbox_lookup_start(struct node *node, struct assent_bytes query, outbox_lo
         outbox_table_run(node->databases, &table, OUTBOX_LOOKUP, &arg, 1, on_row_read, lookup);
     if (lookup->job.request == NULL) {
         free(lookup);
-        return false;
+        return NULL;
     }
     LIST_INSERT_HEAD(&node->relay->jobs, &lookup->job, link);
-    return true;
+    return lookup;
+}
+
+/* A read cannot be withdrawn from the gate, so the lookup runs to its end. */
+void outbox_lookup_cancel(struct outbox_lookup *lookup)
+{
+    lookup->cb = NULL;
 }

@@ -10,17 +10,18 @@
 #ifndef NODE_LEADER_OUTBOX_LOOKUP_H
 #define NODE_LEADER_OUTBOX_LOOKUP_H
 
-#include <stdbool.h>
-
 #include "assent/types.h"
 
 struct node;
+struct outbox_lookup;
 
 /* `result` is encoded, and borrowed until return.  Empty: run the query as usual. */
 typedef void (*outbox_lookup_cb)(void *data, struct assent_bytes result);
 
-/* Copies an authorized query.  False: it asks for nothing of the kind, and `cb` never fires.  Otherwise `cb`
- * fires once, later.  Call it outside node_sm_enter(). */
-bool outbox_lookup_start(struct node *node, struct assent_bytes query, outbox_lookup_cb cb, void *data);
+/* Copies an authorized query.  NULL: it asks for nothing of the kind, and `cb` never fires.  Otherwise `cb`
+ * fires once, later, unless the lookup is cancelled.  Call it outside node_sm_enter(). */
+struct outbox_lookup *outbox_lookup_start(struct node *node, struct assent_bytes query, outbox_lookup_cb cb,
+                                          void *data);
+void outbox_lookup_cancel(struct outbox_lookup *lookup);
 
 #endif /* NODE_LEADER_OUTBOX_LOOKUP_H */

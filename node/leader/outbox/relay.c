@@ -171,12 +171,12 @@ bool relay_defer_release(struct relay *relay, const char *resource, struct relay
     return has_claim;
 }
 
-void relay_end_removal(struct relay *relay, const char *resource)
+void relay_end_removal(struct relay *relay, struct assent_bytes resource)
 {
     struct relay_table *t;
     relay->removals--;
     LIST_FOREACH (t, &relay->tables, link)
-        if (strcmp(t->table.stored.resource, resource) == 0) {
+        if (bytes_equal(bytes_of(t->table.stored.resource), resource)) {
             t->claimed = false;
             relay_wake(t);
         }
@@ -232,9 +232,9 @@ void relay_reload(struct relay *relay)
     relay_schedule(relay);
 }
 
-void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode)
+void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode, relay_propose_fn propose)
 {
-    *relay = (struct relay){.node = node, .encode = encode};
+    *relay = (struct relay){.node = node, .encode = encode, .propose = propose};
     (void)uv_timer_init(node->loop, &relay->timer);
     relay->timer.data = relay;
 }

@@ -17,7 +17,7 @@
  *     batch.c    from ready rows to commands
  *     call.c     the leader calls: create, notify, list, correct, skip
  *     lookup.c   the status of a row that is not a message
- *     order.c    prepared messages wait for the rows of their key
+ *     unread.c   requests wait for a row that is not a transaction yet
  *     removal.c  the removal of a resource retires its tables
  *     search.c   the tables that a restore has forgotten
  *
@@ -28,8 +28,7 @@
 #include <sys/queue.h>
 
 #include "node/databases/outbox_table.h"
-
-struct node;
+#include "node/leader/checks/proposal.h"
 
 /* Write the command that submits a row, whose `cells` are those of enum outbox_column.  `after` is the
  * xid that must have been submitted first, or empty.  On an error `why` names the cause. */
@@ -37,17 +36,16 @@ typedef int (*relay_encode_fn)(struct node *node, const struct sm_outbox *outbox
                                const struct assent_bytes *cells, struct assent_bytes after,
                                struct codec_writer *out, char why[OUTBOX_ERROR_BYTES]);
 
+/* propose_command() of node/leader/propose.h, whose table includes checks of this folder. */
+typedef int (*relay_propose_fn)(struct proposal *p, struct node *node, uint32_t skipped,
+                                struct assent_bytes command, proposal_cb cb);
+
 /* Of all tables, as the leader last counted them. */
 struct relay_metrics {
     uint64_t rows[OUTBOX_SUBMITTED]; /* by state */
     uint64_t oldest_ms;
     uint32_t failing; /* tables whose last round has failed */
     uint64_t submitted;
-};
-
-/* A namespace and resource whose database had no outbox table that the leader could read; see order.c. */
-struct relay_absence {
-    uint64_t hash, until_ms;
 };
 
 /* Rounds over the registered databases of a restored cluster; see search.c. */
@@ -63,6 +61,7 @@ struct relay_search {
 struct relay {
     struct node *node;
     relay_encode_fn encode;
+    relay_propose_fn propose;
     uv_timer_t timer;
     bool leads, closed;
     uint64_t term;
@@ -70,11 +69,10 @@ struct relay {
     LIST_HEAD(, relay_job) jobs;
     uint64_t submitted;
     uint32_t removals; /* under way; a claim meanwhile could leave an unregistered table open for rows */
-    struct relay_absence absences[64];
     struct relay_search search;
 };
 
-void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode);
+void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode, relay_propose_fn propose);
 /* This node leads and may call databases, or does not any more. */
 void relay_set_role(struct relay *relay, bool leads);
 /* Ends what is under way.  Call it before the databases close. */

@@ -103,7 +103,7 @@ void relay_stop_table(struct relay_table *t);
 bool relay_defer_release(struct relay *relay, const char *resource, struct relay_job *job,
                          void (*retry)(struct relay_job *job));
 /* One of `removals` has ended.  It may have retired tables of the resource that are still registered. */
-void relay_end_removal(struct relay *relay, const char *resource);
+void relay_end_removal(struct relay *relay, struct assent_bytes resource);
 /* Rows have come: read them soon, and poll often for a while. */
 void relay_wake(struct relay_table *t);
 /* The round has ended.  `error` is NULL after a success. */

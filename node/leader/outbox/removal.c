@@ -1,41 +1,29 @@
-/* Retires the tables of a resource one after the other, then proposes its removal.  If that is refused, the
- * relay claims them again. */
+/* Retires the tables of a resource one after the other, before its removal is proposed.  If that is refused,
+ * the relay claims them again. */
 #include "node/leader/outbox/removal.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-#include "common/codec/bytes.h"
-#include "node/leader/checks/commit_check.h"
-#include "node/leader/checks/proposal.h"
+#include "common/codec/commands/admin.h"
 #include "node/leader/outbox/relay_private.h"
 #include "node/replica/context.h"
 
 struct removal {
     struct relay_job job; /* the first member */
-    struct node *node;
-    struct wrapped_proposal proposal;
+    struct proposal *proposal;
     struct outbox_table table;
-    size_t size;
-    uint8_t command[];
 };
 
-static void finish_removal(struct removal *removal, int status, struct assent_bytes result)
+static void end_wait(struct removal *removal, int status, const char *why)
 {
-    relay_end_removal(removal->node->relay, removal->table.stored.resource);
-    proposal_finish(&removal->proposal, status, result);
+    proposal_resume(removal->proposal, status, why);
     free(removal);
 }
 
 static void cancel_removal(struct relay_job *job)
 {
-    finish_removal((struct removal *)job, ASSENT_SHUTDOWN, bytes_of(""));
-}
-
-static void on_applied(struct raftlog_propose *propose, int status, struct assent_bytes result)
-{
-    finish_removal(propose->data, status, result);
+    end_wait((struct removal *)job, ASSENT_SHUTDOWN, NULL);
 }
 
 static void on_released(void *data, const struct databases_answer *answer);
@@ -43,17 +31,17 @@ static void retry_release(struct relay_job *job);
 
 static int release_table(struct removal *removal, const struct sm_outbox *stored)
 {
-    struct relay *relay = removal->node->relay;
+    struct relay *relay = removal->proposal->node->relay;
     outbox_table_init(&removal->table, stored);
     if (!relay_defer_release(relay, stored->resource, &removal->job, retry_release)) {
-        removal->job.request = outbox_table_run(removal->node->databases, &removal->table, OUTBOX_RELEASE,
-                                                NULL, 0, on_released, removal);
+        removal->job.request = outbox_table_run(relay->node->databases, &removal->table, OUTBOX_RELEASE, NULL,
+                                                0, on_released, removal);
         if (removal->job.request == NULL)
             return ASSENT_NOMEM;
     }
     LIST_INSERT_HEAD(&relay->jobs, &removal->job, link);
     relay_schedule(relay);
-    return ASSENT_OK;
+    return PROPOSAL_WAITS;
 }
 
 static void retry_release(struct relay_job *job)
@@ -62,22 +50,18 @@ static void retry_release(struct relay_job *job)
     const struct sm_outbox stored = removal->table.stored;
     LIST_REMOVE(job, link);
     const int status = release_table(removal, &stored);
-    if (status != ASSENT_OK)
-        finish_removal(removal, status, bytes_of(""));
+    if (status != PROPOSAL_WAITS)
+        end_wait(removal, status, NULL);
 }
 
-static int continue_removal(struct removal *removal)
+static int release_next_table(struct removal *removal)
 {
-    struct node *node = removal->node;
-    const struct assent_bytes command = {removal->command, removal->size};
+    struct proposal *p = removal->proposal;
     struct sm_outbox next = removal->table.stored;
-    if (!node->ready)
+    if (!p->node->ready)
         return ASSENT_NO_LEADER;
-    if (sm_outbox_next_removed(node->sm, command, &next))
-        return release_table(removal, &next);
-    const int status = commit_check_propose(node, &removal->proposal.inner, command, on_applied);
-    node_wake(node);
-    return status;
+    return sm_outbox_next_removed(p->node->sm, proposal_decode(p), &next) ? release_table(removal, &next)
+                                                                          : ASSENT_OK;
 }
 
 static void on_released(void *data, const struct databases_answer *answer)
@@ -92,34 +76,29 @@ static void on_released(void *data, const struct databases_answer *answer)
                        removal->table.name, answer->rows > 0 ? "still has rows" : "cannot be retired: ",
                        answer->rows > 0 ? "" : relay_describe_release(answer));
     else
-        status = continue_removal(removal);
-    if (status != ASSENT_OK)
-        finish_removal(removal, status, bytes_of(message));
+        status = release_next_table(removal);
+    if (status != PROPOSAL_WAITS)
+        end_wait(removal, status, status == ASSENT_CONFLICT ? message : NULL);
 }
 
-int outbox_removal_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                           raftlog_propose_cb cb)
+int outbox_retire_tables(struct proposal *p)
 {
-    if (command_type(command) != COMMAND_RESOURCE_REMOVE || node->role != RAFTLOG_LEADER ||
-        node->relay->closed)
-        return commit_check_propose(node, req, command, cb);
-    if (!node->ready) /* its state may lack the outbox */
-        return ASSENT_NO_LEADER;
-    struct sm_outbox stored = {.cluster = 0};
-    if (!sm_outbox_next_removed(node->sm, command, &stored))
-        return commit_check_propose(node, req, command, cb);
-    struct removal *removal = malloc(sizeof *removal + command.size);
+    struct removal *removal = malloc(sizeof *removal);
     if (removal == NULL)
         return ASSENT_NOMEM;
-    *removal = (struct removal){.job.cancel = cancel_removal,
-                                .node = node,
-                                .proposal = proposal_wrap(req, cb, removal),
-                                .size = command.size};
-    memcpy(removal->command, command.base, command.size);
-    const int status = release_table(removal, &stored);
-    if (status == ASSENT_OK)
-        node->relay->removals++;
-    else
+    *removal = (struct removal){.job.cancel = cancel_removal, .proposal = p};
+    const int status = release_next_table(removal);
+    if (status != PROPOSAL_WAITS) {
         free(removal);
+        return status;
+    }
+    p->node->relay->removals++;
+    proposal_watch_end(p);
     return status;
+}
+
+bool outbox_end_removal(struct proposal *p, int, struct assent_bytes)
+{
+    relay_end_removal(p->node->relay, arg_bytes(proposal_decode(p), RESOURCE_REMOVE_RESOURCE));
+    return false;
 }

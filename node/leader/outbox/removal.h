@@ -3,12 +3,10 @@
 #ifndef NODE_LEADER_OUTBOX_REMOVAL_H
 #define NODE_LEADER_OUTBOX_REMOVAL_H
 
-#include "raftlog/raftlog.h"
+#include "node/leader/checks/proposal.h"
 
-struct node;
-
-/* commit_check_propose() after that.  Otherwise `cb` gets CONFLICT, and a message. */
-int outbox_removal_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
-                           raftlog_propose_cb cb);
+/* The check, which refuses with CONFLICT, and its end. */
+int outbox_retire_tables(struct proposal *p);
+bool outbox_end_removal(struct proposal *p, int status, struct assent_bytes result);
 
 #endif /* NODE_LEADER_OUTBOX_REMOVAL_H */

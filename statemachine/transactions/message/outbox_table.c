@@ -188,6 +188,12 @@ static bool load_next_of(struct store_txn *store, struct assent_bytes ns, struct
     return load_next(store, outbox) && bytes_equal(bytes_of(outbox->ns), ns);
 }
 
+bool sm_outbox_next_of(struct sm *sm, struct sm_outbox *outbox)
+{
+    const struct sm_outbox last = *outbox;
+    return load_next_of(sm_read(sm), bytes_of(last.ns), outbox);
+}
+
 void outbox_write_resources(struct store_txn *store, struct assent_bytes ns, struct codec_writer *out)
 {
     struct sm_outbox outbox;
@@ -350,46 +356,10 @@ bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_o
     return resource.size > 0 && load_outbox(store, ns, resource, out);
 }
 
-bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes bytes, struct sm_outbox *outbox)
+bool sm_outbox_next_removed(struct sm *sm, const struct command *command, struct sm_outbox *outbox)
 {
-    struct command command;
-    char why[128];
-    if (command_decode_committed(&sm->query_arena, bytes, &command, why, sizeof why) != ASSENT_OK ||
-        arg_bool(&command, RESOURCE_REMOVE_FORCE, false))
-        return false;
-    return load_next_in(sm_read(sm), arg_bytes(&command, RESOURCE_REMOVE_RESOURCE), outbox);
-}
-
-bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes bytes, struct sm_outbox *out,
-                              char key[ASSENT_NAME_BYTES_MAX + 1])
-{
-    struct store_txn *store = sm_read(sm);
-    struct command command;
-    struct assent_bytes resource;
-    struct sm_binding bound;
-    struct txn t;
-    char why[128];
-    if (command_decode_committed(&sm->query_arena, bytes, &command, why, sizeof why) != ASSENT_OK)
-        return false;
-    if (command.type == COMMAND_MESSAGE_PREPARE) {
-        t.message.ordering_key = arg_bytes(&command, MESSAGE_ORDERING_KEY);
-        resource = arg_bytes(&command, MESSAGE_RESOURCE);
-    } else {
-        const struct assent_bytes xid = arg_bytes(&command, MESSAGE_REQUEUE_XID);
-        if (!txn_load(store, xid, &t) || !t.message.outbox || txn_stands(&t) != TXN_ACTIVE)
-            return false;
-        resource = database_of(txn_callback_load(store, xid).url);
-    }
-    if (t.message.ordering_key.size == 0 || resource.size == 0)
-        return false;
-    copy_text(key, ASSENT_NAME_BYTES_MAX + 1, t.message.ordering_key);
-    binding_load(store, resource, &bound);
-    if (sm_outbox_find(sm, command.session.ns, resource, &bound, out))
-        return true;
-    begin_namespace(out, command.session.ns);
-    copy_text(out->resource, sizeof out->resource, resource);
-    sm_outbox_plan(sm, bound.identity, out);
-    return bound.identity[0] != 0 && sm_level(sm) >= LEVEL_OUTBOX_TABLES;
+    return !arg_bool(command, RESOURCE_REMOVE_FORCE, false) &&
+           load_next_in(sm_read(sm), arg_bytes(command, RESOURCE_REMOVE_RESOURCE), outbox);
 }
 
 /* ---- the status of a row ---- */

@@ -120,18 +120,18 @@ class World:
     def await_error(self, part: str) -> None:
         until(lambda: part in self.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"], f"the error has {part!r}")
 
-    def refuse_prepare(self, key: str, cause: str, cluster: Cluster | None = None, database: str | None = None) -> None:
-        """A prepared message may not pass the rows of its key."""
-        def is_refused() -> bool:
-            names = target.call("POST", "/resource/shop/outbox", {})
-            status, text = target.nodes[0].request("POST", "/api/v1/transaction/message/prepare", {
-                "steps": [{"actionUrl": self.receiver.url}], "resource": "shop", "databaseLocation": names["location"],
-                "databaseIdentity": self.database.execute("select identity from assent_database", database), "orderingKey": key})
-            assert status != 200, text
-            return bool(status == 503 and cause in text)
+    def request_unread(self, path: str, xid: str, cluster: Cluster | None = None, **fields: str) -> tuple[str, str]:
+        """The status or the error code of one request for a row's xid, and the error's message."""
+        node = (cluster or self.cluster).nodes[0]
+        response = json.loads(node.request("POST", f"/api/v1/transaction/{path}", {"xid": xid, **fields})[1])
+        if response["success"]:
+            return response["data"]["status"], ""
+        assert response["error"]["retryable"] == (response["error"]["code"] == "BUSY"), response
+        return response["error"]["code"], response["error"]["message"]
 
-        target = cluster or self.cluster
-        until(is_refused, f"the prepare is refused with {cause!r}")
+    def refuse_unread(self, path: str, xid: str, cause: str, cluster: Cluster | None = None) -> None:
+        code, message = self.request_unread(path, xid, cluster)
+        assert code == "BUSY" and cause in message, (code, message)
 
     def list_rows(self) -> dict[str, Any]:
         return {row["xid"]: row for row in self.cluster.call("GET", "/resource/shop/outbox/rows")["rows"]}
@@ -184,6 +184,28 @@ def check_sagas(w: World) -> None:
     errors = w.database.execute("select error from assent_outbox order by xid").splitlines()
     assert all(field in error for field, error in zip(["ordering_key", "parent", "onFailure", "steps"], errors)), errors
     w.run("delete from assent_outbox;")
+
+
+def check_unread_rows(w: World) -> None:
+    """A request right after the commit finds the row's transaction, although nobody has notified the leader."""
+    def send(path: str, xid: str, **fields: str) -> str:
+        """A busy machine may take longer than the leader waits."""
+        return until(lambda: (code := w.request_unread(path, xid, **fields)[0]) != "BUSY" and code, f"{xid} is read")
+
+    def insert_saga(xid: str) -> str:
+        steps = [{"branch": "paid", "acknowledgeMs": 3600000}]
+        return w.insert("saga://", json.dumps({"steps": steps}), xid=xid).replace("saga://", "saga:")
+
+    w.database.execute(insert_saga("quick-payment"))
+    assert send("acknowledge", "quick-payment", branch="paid", outcome="success") == "COMMITTED"
+    w.database.execute(insert_saga("quick-rollback"))
+    assert send("rollback", "quick-rollback") in ("ROLLING_BACK", "ROLLED_BACK")
+    w.database.execute(w.insert("/cancelled", 1, options='{"delayMs": 3600000}', xid="quick-cancel"))
+    assert send("message/cancel", "quick-cancel") == "ROLLED_BACK"
+    with w.hold(insert_saga("uncommitted"), "rollback"):
+        w.refuse_unread("rollback", "uncommitted", "has not become a transaction")
+    assert send("rollback", "uncommitted") == "TXN_NOT_FOUND"
+    w.await_states()
 
 
 def check_open_senders(w: World) -> None:
@@ -289,18 +311,12 @@ def check_parking(w: World) -> None:
     assert "topic not found" in w.cluster.ctl("outbox", "rows", "shop", check=True).stdout
     assert "assent_outbox" in w.cluster.ctl("outbox", "list", check=True).stdout
 
-    names = w.cluster.call("POST", "/resource/shop/outbox", {})
-    prepare = {"steps": [{"actionUrl": w.receiver.url}], "resource": "shop", "databaseLocation": names["location"],
-               "databaseIdentity": w.database.execute("select identity from assent_database"), "orderingKey": "a"}
-    status, text = w.cluster.nodes[0].request("POST", "/api/v1/transaction/message/prepare", prepare)
-    assert status == 503 and "still held" in text, text  # a prepared message may not pass the rows of its key
+    w.refuse_unread("message/cancel", "options", "is parked")
 
     w.cluster.call("POST", "/topics/new", {"url": f"{w.receiver.url}/parked"})
     w.cluster.ctl("outbox", "retry", "shop", check=True)
     w.expect("/parked", 1, 2, 3, 4)
     w.await_states(parked=7, held=2)
-    prepared = w.cluster.call("POST", "/transaction/message/prepare", prepare)
-    w.cluster.call("POST", "/transaction/message", {"xid": prepared["xid"]})
     w.cluster.ctl("outbox", "correct", "shop", "headers", 'headers={"a": "b"}', 'payload="it\'s \\\\"', check=True)
     w.expect("/other", '"it\'s \\\\"', 1)
     assert w.cluster.ctl("outbox", "skip", "shop", "taken").returncode == 1  # without a reason
@@ -501,7 +517,6 @@ def check_restored_database(w: World) -> None:
             w.database.execute(w.insert("/dumped", 1, "k"))
         w.database.execute(w.database.dump("--section=pre-data", "--section=data"), "restored")  # which creates the identity
         w.await_error("lacks the triggers")
-        w.refuse_prepare("k", "lacks the triggers", database="restored")
         w.database.execute(w.database.dump("--section=post-data"), "restored")
     else:
         w.database.execute(w.insert("/dumped", 1, "k") + w.insert("/dumped", 2, "k"))
@@ -514,7 +529,7 @@ def check_restored_database(w: World) -> None:
     # Here a sender has reached the empty database first, so it has another identity.
     w.database.execute("update assent_database set identity = 'new';" + w.insert("/dumped", 3, "k"))
     w.cluster.call("PUT", "/resource/shop", w.database.resource)
-    w.refuse_prepare("k", "outbox claim")
+    w.refuse_unread("rollback", "unknown", "cannot be read")
     claim(w)
     w.prefix = w.create()["xidPrefix"]
     w.expect("/dumped", 1, 2, 3)
@@ -798,13 +813,12 @@ def check_other_clusters(w: World) -> None:
         stranger.call("PUT", "/resource/shop", w.database.resource)
         assert "another cluster" in stranger.ctl("outbox", "create", "shop").stderr
         w.await_states(ready=1)
-        w.refuse_prepare("c", "outbox claim", stranger)
         stranger.ctl("outbox", "claim", "shop", check=True)
         w.expect("/claimed", 1)
     assert [headers["Assent-Incarnation"] for path, headers, _ in w.receiver.calls if path == "/claimed"] == [None]
 
 
-CHECKS = [check_content, check_trace, check_sagas,
+CHECKS = [check_content, check_trace, check_sagas, check_unread_rows,
           check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,

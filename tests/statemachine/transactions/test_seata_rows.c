@@ -114,20 +114,20 @@ static void who_would_hinder_a_rollback_is_told_to_give_up(void **state)
 }
 
 /* The code of what sm_refusal() gives for a branch of `xid`, 0 for nothing. */
-static int refusal(struct sm_harness *h, uint32_t type, const char *xid, const char *branch, const char *rest)
+static int refusal(struct sm_harness *h, const char *xid, const char *branch, const char *rest)
 {
     struct codec_writer w;
     struct codec_arena arena;
     struct result result = {0};
     codec_writer_init(&w);
     codec_arena_init(&arena);
-    struct assent_bytes bytes = sm_encode(
-        &w, false, type, NULL,
-        type == COMMAND_TXN_BRANCH
-            ? format("{'xid':'%s','branch':'%s','confirmUrl':'','cancelUrl':'seata://app/AT/" DB "'%s}", xid,
-                     branch, rest)
-            : format("{'xid':'%s'}", xid));
-    struct assent_bytes answer = sm_refusal(h->sm, bytes);
+    struct assent_bytes bytes =
+        sm_encode(&w, false, COMMAND_TXN_BRANCH, NULL,
+                  format("{'xid':'%s','branch':'%s','confirmUrl':'','cancelUrl':'seata://app/AT/" DB "'%s}",
+                         xid, branch, rest));
+    struct command command;
+    assert_int_equal(command_decode_committed(&arena, bytes, &command, NULL, 0), ASSENT_OK);
+    struct assent_bytes answer = sm_refusal(h->sm, &command);
     if (answer.size > 0)
         assert_true(result_decode(&arena, answer, &result));
     codec_arena_close(&arena);
@@ -143,16 +143,14 @@ static void a_refusal_needs_no_entry(void **state)
     assert_int_equal(add(h, "t", "1", "AT", "item:1"), ASSENT_OK);
     assert_int_equal(add(h, "u", "2", "AT", "item:2"), ASSENT_OK);
     const uint64_t applied = sm_applied_index(h->sm);
-    assert_int_equal(refusal(h, COMMAND_TXN_BRANCH, "u", "3", ",'locks':'item:1'"), ASSENT_FROZEN);
-    assert_int_equal(refusal(h, COMMAND_TXN_BRANCH, "u", "3", ",'locks':'item:2,3'"), 0);
-    assert_int_equal(refusal(h, COMMAND_TXN_BRANCH, "u", "2", ",'locks':'item:1'"), 0); /* there already */
-    assert_int_equal(refusal(h, COMMAND_TXN_BRANCH, "u", "3", ""), 0);
-    assert_int_equal(refusal(h, COMMAND_TXN_BRANCH, "x", "3", ",'locks':'item:1'"), 0);
-    assert_int_equal(refusal(h, COMMAND_TXN_COMMIT, "t", "", ""), 0);
+    assert_int_equal(refusal(h, "u", "3", ",'locks':'item:1'"), ASSENT_FROZEN);
+    assert_int_equal(refusal(h, "u", "3", ",'locks':'item:2,3'"), 0);
+    assert_int_equal(refusal(h, "u", "2", ",'locks':'item:1'"), 0); /* there already */
+    assert_int_equal(refusal(h, "u", "3", ""), 0);
+    assert_int_equal(refusal(h, "x", "3", ",'locks':'item:1'"), 0);
     assert_true(sm_applied_index(h->sm) == applied);
     ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'t'}");
-    assert_int_equal(refusal(h, COMMAND_TXN_BRANCH, "u", "3", ",'locks':'item:1','failFast':true"),
-                     ASSENT_DEADLOCK);
+    assert_int_equal(refusal(h, "u", "3", ",'locks':'item:1','failFast':true"), ASSENT_DEADLOCK);
 }
 
 static void raise_level(struct sm_harness *h)

@@ -15,6 +15,7 @@
 #include "node/api/rpc/rpc.h"
 #include "node/seal/seal.h"
 #include "nodes.h"
+#include "sm_harness.h"
 #include "text_file.h"
 
 #define TOKEN "a token that only the test knows"
@@ -277,6 +278,66 @@ static void refusals_and_bad_commands_are_told_apart(void **state)
             assert_int_equal(n.kind, FRAME_FAILED);
             assert_int_not_equal(codec_as_uint(codec_at(n.list, 2)), ASSENT_OK);
         }
+    }
+    disconnect(&n);
+}
+
+static int send_natively(struct native *n, uint32_t type, const char *args)
+{
+    const struct command_session session = {.ns = bytes_of("native")};
+    struct codec_writer inner;
+    codec_writer_init(&inner);
+    sm_encode(&inner, false, type, &session, args);
+    put_bin(n, FRAME_COMMAND, 1, &inner);
+    flush(n);
+    assert_true(next(n));
+    return (int)codec_as_uint(n->kind == FRAME_FAILED ? codec_at(n->list, 2)
+                                                      : codec_at(codec_at(n->list, 4), 0));
+}
+
+/* Each protocol works in a namespace of its own, so both meet the same state. */
+static void http_and_the_native_protocol_give_the_same_codes(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t type;
+        const char *path, *args;
+        int code;
+    } rows[] = {
+        {COMMAND_BUSINESS_EXECUTE, "/business/fee/execute", "{'businessType':'fee'}", ASSENT_NOT_FOUND},
+        {COMMAND_BUSINESS_PUT, "/business/fee",
+         "{'businessType':'fee','mode':'SAGA','steps':[{'branch':'paid','acknowledgeMs':3600000}],"
+         "'parameters':[{'name':'amount','type':'integer'}]}",
+         ASSENT_OK},
+        {COMMAND_BUSINESS_EXECUTE, "/business/fee/execute",
+         "{'businessType':'fee','xid':'fee-1','businessData':{'amount':5}}", ASSENT_OK},
+        {COMMAND_BUSINESS_EXECUTE, "/business/fee/execute",
+         "{'businessType':'fee','businessData':{'amount':'five'}}", ASSENT_INVALID},
+        {COMMAND_BUSINESS_EXECUTE, "/business/fee/execute",
+         "{'businessType':'fee','xid':'fee-1','businessData':{'amount':6}}", ASSENT_EXISTS},
+        {COMMAND_MESSAGE_CANCEL, "/transaction/message/cancel", "{'xid':'fee-1'}", ASSENT_CONFLICT},
+        {COMMAND_BRANCH_ACKNOWLEDGE, "/transaction/acknowledge",
+         "{'xid':'fee-2','branch':'paid','outcome':'success'}", ASSENT_TXN_NOT_FOUND},
+        {COMMAND_TXN_BEGIN, "/transaction/begin", "{'xid':'t'}", ASSENT_OK},
+        {COMMAND_TXN_COMMIT, "/transaction/commit", "{'xid':'t'}", ASSENT_OK},
+        {COMMAND_TXN_ROLLBACK, "/transaction/rollback", "{'xid':'t'}", ASSENT_TXN_DECIDED},
+        {COMMAND_QUOTA_PUT, "/quota", "{'openTransactions':1}", ASSENT_OK},
+        {COMMAND_TXN_BEGIN, "/transaction/begin", "{'xid':'u'}", ASSENT_QUOTA_EXCEEDED},
+    };
+    struct native n;
+    connect_native(&n, 0);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char path[64], body[256], expected[64] = "\"success\":true";
+        snprintf(path, sizeof path, "/api/v1%s", rows[i].path);
+        snprintf(body, sizeof body, "%s", rows[i].args);
+        for (char *quote = body; (quote = strchr(quote, '\'')) != NULL;)
+            *quote = '"';
+        if (rows[i].code != ASSENT_OK)
+            snprintf(expected, sizeof expected, "\"code\":\"%s\"", assent_error_name(rows[i].code));
+        struct reply reply = http_call(&h, 0, "POST", path, "X-Assent-Namespace: http\r\n", body);
+        reply_expect(reply, reply.status, expected);
+        assert_string_equal(assent_error_name(send_natively(&n, rows[i].type, rows[i].args)),
+                            assent_error_name(rows[i].code));
     }
     disconnect(&n);
 }
@@ -670,6 +731,7 @@ int main(void)
         cmocka_unit_test(a_follower_names_the_leader_but_answers_queries),
         cmocka_unit_test(timestamps_never_fall),
         cmocka_unit_test(refusals_and_bad_commands_are_told_apart),
+        cmocka_unit_test(http_and_the_native_protocol_give_the_same_codes),
         cmocka_unit_test(what_is_no_frame_ends_the_connection),
         cmocka_unit_test(other_versions_are_refused),
         cmocka_unit_test(a_newer_client_is_met_at_our_version),

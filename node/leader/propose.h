@@ -1,0 +1,32 @@
+/* The one entrance to the log for the commands of clients, whatever their protocol, and for those that the
+ * leader makes of outbox rows and orphaned branches.  checks/proposal.h describes the mechanism. */
+#ifndef NODE_LEADER_PROPOSE_H
+#define NODE_LEADER_PROPOSE_H
+
+#include "node/leader/checks/proposal.h"
+
+/* The rows of the table, in their order. */
+enum propose_check {
+    CHECK_LEVEL,
+    CHECK_OVERLOAD,
+    CHECK_SPACE,
+    CHECK_IMPORT,
+    CHECK_PRESUMPTION,
+    CHECK_LOCKED_ROWS,
+    CHECK_UNREAD_ROW,
+    CHECK_REMOVAL,
+    CHECK_COMMIT,
+    CHECK_DOUBTS,
+    CHECK_ARCHIVE,
+    CHECK_EVIDENCE,
+    CHECK_BUSINESS_DATA,
+    CHECK_ADMISSION,
+    CHECK_REPETITION,
+    CHECK_NR
+};
+
+/* proposal_start() with that table.  `skipped` has the bit `1 << row` of each check that does not apply. */
+[[nodiscard]] int propose_command(struct proposal *p, struct node *node, uint32_t skipped,
+                                  struct assent_bytes command, proposal_cb cb);
+
+#endif /* NODE_LEADER_PROPOSE_H */
