@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/commands/outbox_row.h"
 #include "common/codec/text.h"
 #include "common/codec/trace.h"
 #include "node/api/http/arguments.h"
@@ -236,8 +237,23 @@ static void set_saga(struct fields *saga, struct arguments *arguments, const str
     set_trace(saga, SAGA_SUBMIT_OPTIONS, headers);
 }
 
+/* The fields of common/codec/commands/outbox_row.h, which begin at `at`. */
+static void set_origin(struct fields *f, uint32_t at, uint32_t level, const struct assent_bytes *cells,
+                       bool may_have_run)
+{
+    const char *created = (const char *)cells[OUTBOX_CREATED_US].base;
+    const long long created_us = created != NULL ? strtoll(created, NULL, 10) : 0;
+    if (level >= LEVEL_ROWS_NAME_SAGAS) {
+        const size_t begin = open_value(f, at + OF_ROW_CREATED_US);
+        codec_uint(&f->values, created_us > 0 ? (uint64_t)created_us : 0);
+        close_value(f, at + OF_ROW_CREATED_US, begin);
+    }
+    if (may_have_run)
+        set_true(f, at + OF_ROW_MAY_HAVE_RUN);
+}
+
 static void write_command(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
-                          struct assent_bytes after, struct codec_writer *out, char *why)
+                          struct assent_bytes after, bool may_have_run, struct codec_writer *out, char *why)
 {
     const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(outbox->ns)};
     const bool is_saga = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_SAGA_URL));
@@ -253,6 +269,8 @@ static void write_command(struct node *node, const struct sm_outbox *outbox, con
         set_message(&f, arguments, cells, &headers, after);
     set_text(&f, TXN_BEGIN_XID, cells[OUTBOX_XID]);
     set_text(&f, is_saga ? SAGA_SUBMIT_OF_ROW : MESSAGE_OF_ROW, bytes_of(outbox->resource));
+    if (is_saga)
+        set_origin(&f, SAGA_SUBMIT_OF_ROW, upgrade_level(&node->upgrade), cells, may_have_run);
     command_begin(out, type, &session, f.n);
     write_values(&f, out);
     codec_writer_close(&f.values);
@@ -260,12 +278,13 @@ static void write_command(struct node *node, const struct sm_outbox *outbox, con
 }
 
 int outbox_message_encode(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
-                          struct assent_bytes after, struct codec_writer *out, char why[OUTBOX_ERROR_BYTES])
+                          struct assent_bytes after, bool may_have_run, struct codec_writer *out,
+                          char why[OUTBOX_ERROR_BYTES])
 {
     struct command command;
     void *respelled = NULL, *sealed = NULL;
     why[0] = 0;
-    write_command(node, outbox, cells, after, out, why);
+    write_command(node, outbox, cells, after, may_have_run, out, why);
     if (why[0] != 0)
         return ASSENT_INVALID;
     struct assent_bytes bytes = codec_written(out);

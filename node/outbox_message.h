@@ -7,6 +7,7 @@
 
 /* A relay_encode_fn. */
 int outbox_message_encode(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
-                          struct assent_bytes after, struct codec_writer *out, char why[OUTBOX_ERROR_BYTES]);
+                          struct assent_bytes after, bool may_have_run, struct codec_writer *out,
+                          char why[OUTBOX_ERROR_BYTES]);
 
 #endif /* NODE_OUTBOX_MESSAGE_H */

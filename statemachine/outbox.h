@@ -53,8 +53,8 @@ bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_o
 /* Does a move let its namespace begin transactions here? */
 bool sm_outbox_is_open(struct sm *sm, const struct sm_outbox *outbox, int64_t now_us);
 
-/* Before a row starts a saga, the leader commits a mark in its column `owner`.  So a row without one has never
- * run, whatever the cluster has forgotten.  A mark names the cluster since its latest restore, and the
+/* Before a row starts a saga, the leader commits a mark in its column `owner`.  So a row without one has
+ * never run, whatever the cluster has forgotten.  A mark names the cluster since its latest restore, and the
  * elapsed time `now_us`. */
 #define SM_OUTBOX_MARK_BYTES 16
 void sm_outbox_make_mark(struct sm *sm, int64_t now_us, char out[SM_OUTBOX_MARK_BYTES + 1]);

@@ -42,6 +42,10 @@
 #define AGE_MS                                                                                               \
     "{pg:(extract(epoch from clock_timestamp() - created_at) * 1000)::bigint|"                               \
     "timestampdiff(microsecond, created_at, utc_timestamp(6)) div 1000}"
+#define CREATED_US                                                                                           \
+    "{pg:(extract(epoch from created_at) * 1000000)::bigint|"                                                \
+    "timestampdiff(microsecond, '1970-01-01', created_at)}"
+#define LACKS_MARK    "url = '" OUTBOX_SAGA_URL "' and owner is null"
 #define OLDEST(state) "coalesce((select " AGE_MS " from " IN_ORDER state " order by position limit 1), 0)"
 #define COUNT(state)  "(select count(*) from " IN_ORDER state ")"
 #define SWEEP(state, after, detail)                                                                          \
@@ -94,7 +98,8 @@
 #define PEEK(bound)                                                                                          \
     "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE("headers")      \
     " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                                 \
-    "p.state in ('held', 'parked', 'waiting') and p.position < o.position limit 1), position "               \
+    "p.state in ('held', 'parked', 'waiting') and p.position < o.position limit 1), position, "              \
+    "case when " LACKS_MARK " then 1 end "                                                                   \
     "from " IN_ORDER "'ready'" bound " order by position limit {#0})"
 /* clang-format on */
 #define OPEN_STAMPS          " from " STAMPS " where inserted >= {#1}"
@@ -110,8 +115,21 @@
 #define FETCH(bytes_and_newline, index)                                                                      \
     "select xid, url, ordering_key, payload, replace(" bytes_and_newline ", ''), "                           \
     "headers, options, step_options, parent, parent_branch, octet_length(payload_bytes), " AGE_MS            \
+    ", " CREATED_US ", owner"                                                                                \
     " from {table} " index "where xid in ({*}) and concat(state) = 'ready' and " IS_OWNER " and exists "     \
     "(select 1 from {table} " FIRST_ROW ") order by position + 0"
+/* clang-format off */
+#define POSTGRESQL_FETCH                                                                                     \
+    "set local synchronous_commit = on; update {table} set owner = owner " FIRST_ROW "; "                    \
+    FETCH("encode(payload_bytes, 'base64'), chr(10)", "")
+/* An update that changes nothing would write nothing. */
+#define MARIADB_FETCH                                                                                        \
+    "update {table} set error = if(error is null, '', null) " FIRST_ROW "; " REQUIRE_TRANSACTIONS            \
+    FETCH("to_base64(payload_bytes), char(10)", "force index (primary) ")
+#define MARK_ROWS                                                                                            \
+    "update {table} {pg:|force index (primary) }set owner = {mark} "                                         \
+    "where xid in ({*}) and concat(state) = 'ready' and " LACKS_MARK " and " IS_OWNER "; "
+/* clang-format on */
 #define LOOKUP_ROW                                                                                           \
     "select state, error from " OWNERS " a left join {table} o on xid = {0} and url <> '" OUTBOX_VOID_URL    \
     "'" OWN_ROW " and a.owner = {owner}"
@@ -153,7 +171,7 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "delete from " STAMPS " where inserted" FIRST_STAMPS("inserted") "; "
         PEEK(" and position >= {#1} "
              "and position < coalesce((select min(inserted)" OPEN_STAMPS "), 9223372036854775807)")
-        " union all (select '', null, null, inserted" OPEN_STAMPS " order by inserted limit 1)",
+        " union all (select '', null, null, inserted, null" OPEN_STAMPS " order by inserted limit 1)",
         PEEK("")},
     /* A sender locks the table before it takes a position.  The lateral join reads the locks last. */
     [OUTBOX_SENDERS] = {
@@ -163,11 +181,8 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "from pg_locks where taken >= 0 and relation = '{table}'::regclass and mode = 'RowExclusiveLock' "
         "and database = (select oid from pg_database where datname = current_database())) locks",
         "select null"},
-    [OUTBOX_FETCH] = {
-        "set local synchronous_commit = on; update {table} set owner = owner " FIRST_ROW "; "
-        FETCH("encode(payload_bytes, 'base64'), chr(10)", ""),
-        "update {table} set owner = left(replace(uuid(), '-', ''), 16) " FIRST_ROW "; " REQUIRE_TRANSACTIONS
-        FETCH("to_base64(payload_bytes), char(10)", "force index (primary) ")},
+    [OUTBOX_FETCH] = {POSTGRESQL_FETCH, MARIADB_FETCH},
+    [OUTBOX_MARK_AND_FETCH] = {MARK_ROWS POSTGRESQL_FETCH, MARK_ROWS MARIADB_FETCH},
     [OUTBOX_SWEEP] = {
         SWEEP("'submitted'", "{#0}", "owner") " union all "
         SWEEP("'waiting'", "{#1}", "parent") " union all "
@@ -243,6 +258,7 @@ static void put_name(const struct writer *w, struct assent_bytes name)
     } texts[] = {{"ns", stored->ns},
                  {"resource", stored->resource},
                  {"owner", stored->owner},
+                 {"mark", w->table->mark},
                  {"prefix", stored->xid_prefix}};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         if (is_name(name, texts[i].name)) {
@@ -432,7 +448,8 @@ struct databases_request *outbox_table_find_row(struct databases *db, const stru
 /* PostgreSQL gets one statement for a run of equal changes. */
 static bool can_join(const struct writer *w, const struct outbox_change *a, const struct outbox_change *b)
 {
-    return w->kind == DIALECT_POSTGRESQL && a->from == b->from && a->to == b->to && a->to != OUTBOX_PARKED;
+    return w->kind == DIALECT_POSTGRESQL && a->from == b->from && a->to == b->to && a->to != OUTBOX_PARKED &&
+           a->removes_mark == b->removes_mark;
 }
 
 static void put_changes(struct writer w, const struct outbox_change *changes, uint32_t n,
@@ -452,9 +469,12 @@ static void put_changes(struct writer w, const struct outbox_change *changes, ui
             continue;
         }
         put_template(&w, open != NULL ? "); " : "; ");
-        put_template(&w, to == OUTBOX_DELETED
-                             ? "delete from {table}"
-                             : "update {table} set state = {2}, error = {3}, owner = {owner}");
+        put_template(&w, to == OUTBOX_DELETED ? "delete from {table}"
+                                              : "update {table} set state = {2}, error = {3}");
+        if (to == OUTBOX_SUBMITTED)
+            put_template(&w, ", owner = {owner}");
+        else if (to != OUTBOX_DELETED && c->removes_mark)
+            put_template(&w, ", owner = null");
         put_template(&w, " where concat(state) = {1} and xid in ({0}"); /* concat(): no index on the state */
         open = c;
     }

@@ -16,6 +16,7 @@
 struct outbox_table {
     struct sm_outbox stored;
     char name[48];
+    char mark[SM_OUTBOX_MARK_BYTES + 1]; /* for OUTBOX_MARK_AND_FETCH */
 };
 
 void outbox_table_init(struct outbox_table *table, const struct sm_outbox *stored);
@@ -33,7 +34,8 @@ enum outbox_statement {
     OUTBOX_SEARCH,  /* -> namespace, resource; the tables that this cluster drained before its last restore */
     OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
     /* limit, first position, a position that was taken -> xid, bytes, 1 if an earlier row holds its key,
-     * position; the first ready rows.  A last row without bytes means that more are still unsorted. */
+     * position, 1 if it starts a saga and has no mark; the first ready rows.  A last row without bytes means
+     * that more are still unsorted. */
     OUTBOX_PEEK,
     /* earlier senders -> the last position that was taken, the senders that may not have committed one up to
      * there, "t" if an earlier one may be among them.  The position is NULL if it cannot be read. */
@@ -41,6 +43,8 @@ enum outbox_statement {
     /* xids -> enum outbox_column; no rows without ownership, or if the first is gone.  It writes to that one,
      * so when it has ended, all that was visible before it is durable and replicated. */
     OUTBOX_FETCH,
+    /* The same, but first it gives the table's `mark` to those that start a saga and have none. */
+    OUTBOX_MARK_AND_FETCH,
     /* three positions, limit -> enum outbox_sweep_column; submitted, waiting and held rows after these */
     OUTBOX_SWEEP,
     OUTBOX_COUNT, /* -> the number of ready, held, parked and waiting rows, the age of the oldest in ms */
@@ -69,7 +73,9 @@ enum outbox_column {
     OUTBOX_PARENT,
     OUTBOX_PARENT_BRANCH,
     OUTBOX_PAYLOAD_SIZE, /* of payload_bytes */
-    OUTBOX_AGE_MS
+    OUTBOX_AGE_MS,
+    OUTBOX_CREATED_US,
+    OUTBOX_MARK /* the column `owner` */
 };
 /* DETAIL is the owner of a submitted row, the parent of a waiting one, and 1 if a held one must stay. */
 enum outbox_sweep_column { SWEEP_STATE, SWEEP_XID, SWEEP_POSITION, SWEEP_DETAIL, SWEEP_PARENT_BRANCH };
@@ -113,6 +119,7 @@ struct outbox_change {
     char xid[4 * ASSENT_XID_BYTES_MAX + 1]; /* the column counts characters */
     enum outbox_state from, to;             /* a row in another state than `from` stays as it is */
     char error[OUTBOX_ERROR_BYTES];         /* of PARKED */
+    bool removes_mark;                      /* the row has not started its saga */
 };
 
 /* Make the changes in one transaction. */

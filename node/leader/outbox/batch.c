@@ -20,6 +20,9 @@ struct entry {
     char xid[sizeof((struct outbox_change *)NULL)->xid];
     uint64_t key_hash;
     bool leads; /* it is proposed and new, so that the next row of its key may name it */
+    /* Of the row of a saga. */
+    bool may_have_run;  /* see sm_outbox_may_have_run() */
+    bool has_idle_mark; /* it is marked, and has not started its saga so far */
 };
 
 struct relay_batch {
@@ -45,6 +48,20 @@ static bool is_permanent(int code)
            code == ASSENT_TXN_IN_DOUBT;
 }
 
+static void park_row(struct relay_table *t, const struct entry *entry, const char *error)
+{
+    round_park(t, entry->xid, error)->removes_mark = entry->has_idle_mark;
+}
+
+/* The row stays ready.  Its mark must not outlast the pause, in which a move may hand the table over. */
+static void postpone_row(struct relay_table *t, const struct entry *entry)
+{
+    if (!entry->has_idle_mark)
+        return;
+    round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_READY)->removes_mark = true;
+    t->unmarks = true;
+}
+
 static void take_refusal(struct relay_table *t, const struct entry *entry, int code, struct assent_bytes why)
 {
     char error[OUTBOX_ERROR_BYTES];
@@ -52,9 +69,12 @@ static void take_refusal(struct relay_table *t, const struct entry *entry, int c
         why = bytes_of(assent_error_sentence(code));
     (void)snprintf(error, sizeof error, "%s: %.*s", assent_error_name(code), (int)why.size,
                    (const char *)why.base);
-    if (is_permanent(code))
-        round_park(t, entry->xid, error);
-    else if (code != ASSENT_TXN_NOT_FOUND && t->batch->error[0] == 0) /* else the row before it was refused */
+    if (is_permanent(code)) {
+        park_row(t, entry, error);
+        return;
+    }
+    postpone_row(t, entry);
+    if (code != ASSENT_TXN_NOT_FOUND && t->batch->error[0] == 0) /* else the row before it was refused */
         memcpy(t->batch->error, error, sizeof error);
 }
 
@@ -72,6 +92,8 @@ static void on_applied(struct proposal *p, int status, struct assent_bytes bytes
         t->relay->submitted += codec_as_bool(codec_get(result.data, "created"));
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_SUBMITTED);
     } else {
+        const bool is_definite = status == ASSENT_OK && result.code != ASSENT_PROTOCOL;
+        entry->has_idle_mark &= is_definite;
         take_refusal(t, entry, result.code, result.detail);
     }
     if (t->callbacks == 0)
@@ -85,7 +107,7 @@ static bool propose_row(struct relay_table *t, struct entry *entry, const struct
     char text[OUTBOX_ERROR_BYTES] = "";
     codec_writer_reset(command);
     int status = t->relay->encode(node, &t->table.stored, cells, bytes_of(before != NULL ? before->xid : ""),
-                                  command, text);
+                                  entry->may_have_run, command, text);
     entry->proposal.data = entry;
     if (status == ASSENT_OK)
         status = t->relay->propose(&entry->proposal, node, 0, codec_written(command), on_applied);
@@ -121,16 +143,29 @@ static bool set_aside(struct relay_table *t, const struct entry *entry, const st
         sm_outbox_check_parent(sm, &t->table.stored, cells[OUTBOX_PARENT], cells[OUTBOX_PARENT_BRANCH], tree);
     if (cells[OUTBOX_PARENT].base != NULL &&
         sm_outbox_is_parent_replaced(sm, &t->table.stored, cells[OUTBOX_PARENT], age_ms))
-        round_park(t, entry->xid, "parent: that transaction is forgotten, and a later one has its xid");
+        park_row(t, entry, "parent: that transaction is forgotten, and a later one has its xid");
     else if (parent == SM_PARENT_ROLLED_BACK)
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
     else if (parent == SM_PARENT_OPEN)
-        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING);
+        round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING)->removes_mark = entry->has_idle_mark;
     else if (parent == SM_PARENT_LOST)
-        round_park(t, entry->xid, "parent: that transaction is unknown or was stopped");
+        park_row(t, entry, "parent: that transaction is unknown or was stopped");
     else
         return false;
     return true;
+}
+
+/* Below LEVEL_RESTORED_ROWS, a row that may have run waits for that level.  That is needless if the state has
+ * its saga.  It is also needless without a restore, and a leader of release 0.6 may have written any mark. */
+static void read_mark(struct relay_table *t, struct entry *entry, const char *mark, int64_t age_ms,
+                      bool is_known)
+{
+    struct node *node = t->relay->node;
+    const struct sm_outbox *stored = &t->table.stored;
+    const bool may_have_run = sm_outbox_may_have_run(node->sm, stored, mark, age_ms, node_elapsed_us(node));
+    const bool has_level = upgrade_level(&node->upgrade) >= LEVEL_RESTORED_ROWS;
+    entry->may_have_run = may_have_run && (has_level || (!is_known && stored->restored_us != 0));
+    entry->has_idle_mark = !entry->may_have_run && !is_known;
 }
 
 void batch_submit(struct relay_table *t, const struct databases_answer *rows)
@@ -147,7 +182,8 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
         abort();
     t->idle = t->counted = false;
     codec_writer_init(&command);
-    for (; batch->n < rows->rows && batch->error[0] == 0; batch->n++) {
+    bool lacks_marks = false;
+    for (; batch->n < rows->rows; batch->n++) {
         const struct assent_bytes *cells = get_cells(rows, batch->n);
         struct entry *entry = &batch->entries[batch->n];
         entry->table = t;
@@ -155,15 +191,26 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
         (void)snprintf(entry->xid, sizeof entry->xid, "%s", outbox_get_text(rows, batch->n, OUTBOX_XID));
         const struct entry *before = find_before(batch, rows, batch->n);
         const int64_t age_ms = strtoll(outbox_get_text(rows, batch->n, OUTBOX_AGE_MS), NULL, 10);
-        if (bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
+        const bool is_saga = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_SAGA_URL));
+        const bool is_known =
+            sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID], 0) != SM_MESSAGE_ABSENT;
+        if (is_saga && cells[OUTBOX_MARK].base != NULL)
+            read_mark(t, entry, outbox_get_text(rows, batch->n, OUTBOX_MARK), age_ms, is_known);
+        if (batch->error[0] != 0)
+            postpone_row(t, entry);
+        else if (is_saga && cells[OUTBOX_MARK].base == NULL)
+            lacks_marks = true;
+        else if (bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
             (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
-        else if (sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID], 0) != SM_MESSAGE_ABSENT)
+        else if (is_known || entry->may_have_run) /* the latter has passed its parent, which may be lost */
             (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
         else if (before != NULL && !before->leads)
             t->more = true; /* it stays ready until the change of that row is written */
         else if (!set_aside(t, entry, cells, age_ms, &tree))
             entry->leads = propose_row(t, entry, cells, before, &command);
     }
+    if (lacks_marks && batch->error[0] == 0)
+        (void)snprintf(batch->error, sizeof batch->error, "sagas wait while the namespace is being moved");
     codec_writer_close(&command);
     node_wake(t->relay->node);
     if (t->callbacks == 0)

@@ -119,8 +119,9 @@ void relay_end_round(struct relay_table *t, const char *error)
     if (!t->idle)
         t->active_until_ms = now_ms + ACTIVE_MS;
     t->running = false;
-    t->pause_ms = choose_pause_ms(t, now_ms);
-    t->due_ms = now_ms + t->pause_ms;
+    if (!t->unmarks)
+        t->pause_ms = choose_pause_ms(t, now_ms);
+    t->due_ms = t->unmarks ? now_ms : now_ms + t->pause_ms;
     relay_schedule(t->relay);
 }
 

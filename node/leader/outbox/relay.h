@@ -11,6 +11,10 @@
  * delivered.  No row is deleted before an earlier one of its key, which that cluster would repeat behind
  * it.
  *
+ * A saga must not simply be repeated.  So its row gets a mark when it is fetched, and loses it only if it
+ * is known not to have started the saga.  A row that is taken back from another owner keeps that owner as its
+ * mark.  statemachine/outbox.h says what a mark proves.
+ *
  *     relay.c    which tables are drained, and when
  *     round.c    one round on one table
  *     floor.c    below which position no row is ready
@@ -31,9 +35,10 @@
 #include "node/leader/checks/proposal.h"
 
 /* Write the command that submits a row, whose `cells` are those of enum outbox_column.  `after` is the
- * xid that must have been submitted first, or empty.  On an error `why` names the cause. */
+ * xid that must have been submitted first, or empty.  `may_have_run` is that of sm_outbox_may_have_run().  On
+ * an error `why` names the cause. */
 typedef int (*relay_encode_fn)(struct node *node, const struct sm_outbox *outbox,
-                               const struct assent_bytes *cells, struct assent_bytes after,
+                               const struct assent_bytes *cells, struct assent_bytes after, bool may_have_run,
                                struct codec_writer *out, char why[OUTBOX_ERROR_BYTES]);
 
 /* propose_command() of node/leader/propose.h, whose table includes checks of this folder. */

@@ -56,6 +56,7 @@ struct relay_table {
     bool woken;    /* rows may have come since this round began */
     bool marked;   /* rows may be submitted, waiting or held */
     bool counted;  /* the counts are 0, and no row was seen since */
+    bool unmarks;  /* the next round comes at once, and only writes the changes */
     bool doubts;   /* a change rests on something that the state lacks */
     /* Loop times. */
     uint64_t due_ms, active_until_ms, sweep_ms, count_ms, reported_ms;
@@ -119,8 +120,8 @@ void round_start(struct relay_table *t);
 /* Plan a change, which the next round writes.  The result is borrowed until the next one. */
 struct outbox_change *round_add_change(struct relay_table *t, const char *xid, enum outbox_state from,
                                        enum outbox_state to);
-/* Plan to park a ready row. */
-void round_park(struct relay_table *t, const char *xid, const char *error);
+/* Plan to park a ready row, as round_add_change() does. */
+struct outbox_change *round_park(struct relay_table *t, const char *xid, const char *error);
 
 /* ---- floor.c ---- */
 

@@ -30,6 +30,8 @@
 #define PEEK_ROWS_MIN  8u
 #define NUMBER_BYTES   24
 
+enum { PEEK_LACKS_MARK = 4 };
+
 static const enum outbox_state swept_states[RELAY_SWEPT_STATES] = {OUTBOX_SUBMITTED, OUTBOX_WAITING,
                                                                    OUTBOX_HELD};
 
@@ -48,7 +50,7 @@ static struct assent_bytes format_number(char out[NUMBER_BYTES], int64_t number)
 static void fail_round(struct relay_table *t, const char *error)
 {
     t->n_changes = 0;
-    t->doubts = t->counted = t->has_counts = t->claimed = false;
+    t->doubts = t->counted = t->has_counts = t->claimed = t->unmarks = false;
     t->marked = true;
     memset(t->swept, 0, sizeof t->swept);
     relay_end_round(t, error);
@@ -93,12 +95,13 @@ struct outbox_change *round_add_change(struct relay_table *t, const char *xid, e
     (void)snprintf(change->xid, sizeof change->xid, "%s", xid);
     change->from = from;
     change->to = to;
+    change->removes_mark = false;
     t->idle = t->counted = false;
     t->quick_passes = QUICK_PASSES;
     return change;
 }
 
-void round_park(struct relay_table *t, const char *xid, const char *error)
+struct outbox_change *round_park(struct relay_table *t, const char *xid, const char *error)
 {
     const struct sm_outbox *stored = &t->table.stored;
     struct outbox_change *change = round_add_change(t, xid, OUTBOX_READY, OUTBOX_PARKED);
@@ -106,6 +109,7 @@ void round_park(struct relay_table *t, const char *xid, const char *error)
     t->doubts = true;
     log_write(&t->relay->node->logger, LOG_WARNING, "outbox_row_parked",
               "resource=%s ?namespace=%s xid=%s error=%s", stored->resource, stored->ns, xid, change->error);
+    return change;
 }
 
 /* ---- ready rows ---- */
@@ -139,11 +143,27 @@ static void on_fetched(void *data, const struct databases_answer *answer)
         relay_end_round(t, NULL);
 }
 
+/* The cluster to which a namespace moves could not tell a marked row from one that has run. */
+static void fetch_rows(struct relay_table *t, const struct assent_bytes *xids, uint32_t n, bool lacks_marks)
+{
+    struct node *node = t->relay->node;
+    bool marks = false;
+    if (lacks_marks) {
+        if (!enter_state(t))
+            return;
+        marks = sm_outbox_is_open(node->sm, &t->table.stored, node_elapsed_us(node));
+        sm_outbox_make_mark(node->sm, node_elapsed_us(node), t->table.mark);
+        node_sm_leave(node);
+    }
+    run_statement(t, marks ? OUTBOX_MARK_AND_FETCH : OUTBOX_FETCH, xids, n, on_fetched);
+}
+
 static void on_peeked(void *data, const struct databases_answer *answer)
 {
     struct relay_table *t = data;
     struct assent_bytes xids[RELAY_BATCH_ROWS];
     uint32_t n = 0, row = 0;
+    bool lacks_marks = false;
     if (!take_response(t, answer))
         return;
     floor_take_peek(&t->floor, answer);
@@ -155,11 +175,15 @@ static void on_peeked(void *data, const struct databases_answer *answer)
             (void)round_add_change(t, xid, OUTBOX_READY, OUTBOX_HELD);
             continue;
         }
+        const bool lacks_mark = *outbox_get_text(answer, row, PEEK_LACKS_MARK) != 0;
+        if (lacks_mark && lacks_marks && t->error[0] != 0)
+            continue; /* one saga shows whether they are still refused, which saves two writes for each */
         bytes += strtoull(outbox_get_text(answer, row, 1), NULL, 10);
         if (bytes > RELAY_BATCH_BYTES && n == 0)
             round_park(t, xid, "the row is too large: a payload has at most 1 MiB");
         if (bytes > RELAY_BATCH_BYTES)
             break;
+        lacks_marks |= lacks_mark;
         xids[n++] = bytes_of(xid);
     }
     t->more = row < rows || rows == t->peek_rows;
@@ -170,7 +194,7 @@ static void on_peeked(void *data, const struct databases_answer *answer)
     if (n == 1)
         (void)snprintf(t->first_xid, sizeof t->first_xid, "%s", (const char *)xids[0].base);
     if (n > 0)
-        run_statement(t, OUTBOX_FETCH, xids, n, on_fetched);
+        fetch_rows(t, xids, n, lacks_marks);
     else
         relay_end_round(t, NULL);
 }
@@ -229,13 +253,24 @@ static void count_rows(struct relay_table *t)
 
 /* ---- writing the changes ---- */
 
+/* The refusal that has postponed the rows still stands. */
+static void end_unmarking(struct relay_table *t)
+{
+    char error[OUTBOX_ERROR_BYTES];
+    memcpy(error, t->error, sizeof error);
+    t->unmarks = false;
+    relay_end_round(t, error[0] != 0 ? error : NULL);
+}
+
 static void on_changed(void *data, const struct databases_answer *answer)
 {
     struct relay_table *t = data;
     if (!take_response(t, answer))
         return;
     t->n_changes = 0;
-    if (t->claimed)
+    if (t->unmarks)
+        end_unmarking(t);
+    else if (t->claimed)
         count_rows(t);
     else
         round_start(t);
@@ -459,6 +494,10 @@ void round_start(struct relay_table *t)
     if (!exists) {
         fail_round(t, "its resource was removed by force, so rows are not delivered; register the resource "
                       "again, or run `assentctl outbox remove`");
+        return;
+    }
+    if (t->unmarks) {
+        write_changes(t);
         return;
     }
     t->claimed &= strcmp(known->xid_prefix, stored.xid_prefix) == 0;

@@ -1,0 +1,172 @@
+#!/usr/bin/env python3
+"""Rows that start sagas: a reused xid, many that wait, a restore and a move.
+
+    outbox_sagas.py BUILD postgresql|mariadb [CHECK...]"""
+import itertools
+import json
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+from outbox_tables import Cluster, MySql, Postgres, World, until
+
+WHO = "--by", "ann", "--reason", "checked"
+
+
+def insert_saga(w, xid, *more_steps, **columns):
+    """It charges, and then waits for the acknowledgement of the step "paid"."""
+    steps = [{"actionUrl": f"{w.receiver.url}/charge/{xid}"}, {"branch": "paid", "acknowledgeMs": 3600000}, *more_steps]
+    return w.insert("saga://", json.dumps({"steps": steps}), xid=xid, **columns).replace("saga://", "saga:")
+
+
+def acknowledge(w, xid):
+    w.cluster.call("POST", "/transaction/acknowledge", {"xid": xid, "branch": "paid", "outcome": "success"})
+
+
+def count_calls(w, path):
+    return sum(call[0] == path for call in w.receiver.calls)
+
+
+def await_charge(w, xid):
+    until(lambda: count_calls(w, f"/charge/{xid}"), f"{xid} is charged")
+
+
+def read_row(w, xid):
+    return w.database.execute(f"select concat(state, case when owner is null then '' else ' marked' end) "
+                              f"from assent_outbox where xid = '{xid}'")
+
+
+def end_sagas(w):
+    w.cluster.ctl("txn", "back", "--all", "status=RUNNING", *WHO, check=True)
+    w.await_states()
+
+
+def check_reused_xid(w):
+    with w.hold(w.insert("/open", 1, xid="order0"), "rollback"):  # marking waits for no sender of a neighbouring key
+        w.run("begin;", insert_saga(w, "order"), insert_saga(w, "order1"), "commit;")
+        w.await_states(submitted=2)
+    acknowledge(w, "order")
+    acknowledge(w, "order1")
+    w.await_states()
+    w.run(insert_saga(w, "order"))
+    w.await_states(parked=1)
+    assert "EXISTS: order is the xid of an earlier transaction" in w.list_rows()["order"]["lastError"]
+    assert count_calls(w, "/charge/order") == 1
+    w.cluster.ctl("outbox", "skip", "shop", "order", *WHO, check=True)
+
+
+def check_quota(w):
+    """A row that is refused for now loses its mark, so it may wait for any time."""
+    w.cluster.call("POST", "/transaction/begin", {"xid": "occupant", "timeoutMs": 0})
+    w.cluster.ctl("quota", "set", "openTransactions=1", check=True)
+    w.run(insert_saga(w, "late"), insert_saga(w, "later"))
+    w.await_error("quota")
+    until(lambda: read_row(w, "late") == read_row(w, "later") == "ready", "the marks are removed")
+    w.cluster.ctl("quota", "remove", check=True)
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "occupant"})
+    await_charge(w, "late")
+    await_charge(w, "later")
+    end_sagas(w)
+
+
+def check_restore(w):
+    """Only the rows that the lost cluster may have started are in doubt, and none of them is parked."""
+    backup = w.cluster.folder / "backup"
+    w.run(insert_saga(w, "saved"))
+    w.await_states(submitted=1)
+    w.cluster.ctl("snapshot", "save", str(backup), check=True)
+    for xid in "parent", "undecided":
+        w.cluster.call("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0})
+    w.cluster.call("POST", "/transaction/commit", {"xid": "parent"})
+    refund = {"actionUrl": f"{w.receiver.url}/book", "compensateUrl": f"{w.receiver.url}/refund"}
+    w.run(insert_saga(w, "lost", refund, parent="parent"), insert_saga(w, "refused", {"actionUrl": "kafka://none/t"}),
+          insert_saga(w, "waiting", parent="undecided"))
+    w.await_states(submitted=2, parked=1, waiting=1)
+    assert (read_row(w, "refused"), read_row(w, "waiting")) == ("parked", "waiting")
+    w.run("delete from assent_outbox where xid in ('refused', 'waiting');")
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "undecided"})
+    w.run("alter table assent_outbox add constraint stays check (xid <> 'unrecorded' or state = 'ready');",
+          insert_saga(w, "unrecorded"))
+    for xid in "saved", "lost", "unrecorded":
+        await_charge(w, xid)
+    w.cluster.nodes[0].stop()
+    w.database.execute("alter table assent_outbox drop constraint stays;" + insert_saga(w, "new"))
+    original = w.cluster
+    with Cluster(w.build, backup=backup) as w.cluster:
+        w.await_states(submitted=4)
+        in_doubt = w.cluster.call("GET", "/transactions?outcome=IN_DOUBT")["transactions"]
+        assert {t["xid"] for t in in_doubt} == {"saved", "lost", "unrecorded"}, in_doubt
+        await_charge(w, "new")
+        assert count_calls(w, "/charge/lost") == count_calls(w, "/charge/unrecorded") == 1
+        w.cluster.ctl("txn", "settle", "lost", "--decision", "rollback", *WHO, check=True)
+        for xid in "saved", "unrecorded":
+            w.cluster.ctl("txn", "settle", xid, "--decision", "continue", *WHO, check=True)
+        for xid in "saved", "unrecorded", "new":
+            acknowledge(w, xid)
+        w.await_states()
+        assert count_calls(w, "/refund") == 1
+        flagged = w.cluster.call("GET", "/transactions?outcome=UNVERIFIED")["transactions"]
+        assert {t["xid"] for t in flagged} == {"saved", "lost", "unrecorded"}, flagged
+    w.cluster = original
+    w.cluster.start()
+    until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "the original has the table again")
+    end_sagas(w)
+
+
+def check_waiting_sagas(w):
+    """Their rows fill three pages of the sweep, and sagas on the second one keep ending."""
+    def is_deleted():
+        acknowledge(w, f"w{next(numbers)}")
+        return read_row(w, "behind") == ""
+
+    if not w.is_postgresql:
+        return
+    plan = json.dumps({"steps": [{"branch": "paid", "acknowledgeMs": 3600000}]})
+    w.run(f"insert into assent_outbox (xid, url, payload) select 'w' || i, 'saga:', '{plan}' from generate_series(1, 3100) i;")
+    w.await_states(submitted=3100)
+    numbers = itertools.cycle(range(2000, 1000, -1))
+    w.run(w.insert("/behind", 1, "k", xid="behind"))
+    until(is_deleted, "the delivered row is deleted")
+    assert w.read_status("w1001") == "RUNNING", "it was deleted only when no more sagas ended"
+    end_sagas(w)
+
+
+def check_move(w):
+    """The row that arrives while the namespace is closed starts its saga at the target, which has no doubt of it."""
+    def is_closed():
+        return "CLOSED" in json.dumps(source.call("GET", "/namespace/move"))
+
+    source = w.cluster
+    w.run(insert_saga(w, "before"))
+    await_charge(w, "before")
+    with Cluster(w.build) as target, ThreadPoolExecutor() as threads:
+        target.call("PUT", "/resource/shop", w.database.resource)
+        move = threads.submit(source.ctl, "namespace", "move", "", "--to", target.nodes[0].url, "--wait", "120", check=True)
+        until(lambda: move.done() or is_closed(), "the namespace is closed")
+        assert not move.done(), move.result()
+        w.run(insert_saga(w, "during"))
+        w.await_error("being moved")
+        assert read_row(w, "during") == "ready"
+        acknowledge(w, "before")
+        move.result()
+        w.cluster = target
+        await_charge(w, "during")
+        acknowledge(w, "during")
+        w.await_states()
+        assert count_calls(w, "/charge/before") == 1
+    w.cluster = source
+
+
+CHECKS = [check_reused_xid, check_quota, check_restore, check_waiting_sagas, check_move]
+
+
+def main(build, kind, *names):
+    with Postgres() if kind == "postgresql" else MySql() as server, Cluster(build) as cluster:
+        world = World(build, server, cluster)
+        for check in CHECKS:
+            if not names or check.__name__.removeprefix("check_") in names:
+                check(world)
+                print(check.__name__, flush=True)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
