@@ -14,7 +14,7 @@
 #include "statemachine/transactions/whole.h"
 
 /* How far the clock of a database may be ahead of the cluster's. */
-constexpr int64_t CLOCK_SKEW_US = 60'000'000;
+static constexpr int64_t CLOCK_SKEW_US = 60'000'000;
 
 bool outbox_names_row(const struct apply *a, uint32_t at)
 {
