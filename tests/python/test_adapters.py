@@ -95,6 +95,21 @@ def test_the_final_response_must_agree_with_the_work(sqlite, framework, monkeypa
         pass
 
 
+def test_202_does_not_complete_a_message_whose_work_has_rolled_back(sqlite):
+    app = flask.Flask(__name__)
+
+    @app.post("/")
+    @assent.flask.participant
+    def accept(request):
+        with contextlib.suppress(KeyError), UNSIGNED.enter(sqlite.connect, request):
+            raise KeyError
+        return {}, 202
+
+    for mode, status in ("SAGA", 202), ("MESSAGE", 500):
+        headers = make_request("action", mode, "5").headers | {"Assent-Mode": mode}
+        assert app.test_client().post("/", headers=headers).status_code == status
+
+
 def test_a_successful_response_to_an_exception_before_the_block_becomes_an_error(caplog):
     app = flask.Flask(__name__)
     app.errorhandler(KeyError)(lambda error: {"ok": False})

@@ -60,6 +60,7 @@ class FinalResponse:
     def __init__(self) -> None:
         self.uncommitted: set[object] = set()  # the databases of its blocks; None for an unknown one
         self.has_block = False
+        self.delivers_message = False  # which 202 completes, so that nothing follows it
         self.committed: list[Callable[[], None]] = []  # each reports a refusal that its handler has not made
         self.rolled_back: dict[object, Callable[[], Awaitable[None]]] = {}  # by database; each records a refusal
 
@@ -76,7 +77,9 @@ class FinalResponse:
         result = classify_response(status, body)
         if result == "FAILURE":
             return await self._record_refusal()
-        if not self.uncommitted or result != "SUCCESS" or status == 202:  # another thread may be doing the work
+        if not self.uncommitted or result != "SUCCESS":
+            return ""
+        if status == 202 and not self.delivers_message:  # another thread may be doing the work
             return ""
         log.error("%s", self.UNCOMMITTED)
         return self.UNCOMMITTED

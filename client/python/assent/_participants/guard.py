@@ -108,7 +108,7 @@ class AsyncGuard(BaseGuard):
         if not hasattr(request, "_response"):
             raise TypeError(f"enter() takes an assent.Request, as from read_request(), not a {type(request).__name__}")
         final, handler = request._response, current_handler.get()
-        final.has_block = True
+        final.has_block, final.delivers_message = True, read_headers(request).get("mode") == "MESSAGE"
         final.uncommitted.add(None)  # until the database is known
         if handler is not None and handler.result == "SUCCESS" and handler.status != 202:
             warn_once(AFTER_RESPONSE)  # nothing may read the exception of a background task
@@ -126,7 +126,7 @@ class AsyncGuard(BaseGuard):
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
             block.is_delivered = True
             # A message must succeed, and its repetition has the same token.
-            block.records_refusal = read_headers(request).get("mode") != "MESSAGE" and not call._only_waited
+            block.records_refusal = not final.delivers_message and not call._only_waited
             final.uncommitted.discard(None)
             final.uncommitted.add(source)
             if block.records_refusal and local.source is not None:  # another failure may yet become a refusal
