@@ -13,7 +13,7 @@
 #include "node/executor/brokers/brokers.h"
 #include "patience.h"
 
-constexpr int16_t INIT_PRODUCER_ID = 22; /* the key of that request in Kafka's protocol */
+static constexpr int16_t INIT_PRODUCER_ID = 22; /* the key of that request in Kafka's protocol */
 
 struct world {
     struct brokers *brokers;

@@ -30,10 +30,10 @@
 #define FENCED_IDLE_MS 3600000u
 /* An older error explains no timeout.  librdkafka repeats a lasting one every 30 seconds. */
 #define ERROR_AGE_MS_MAX 60000u
-constexpr uint32_t CREDENTIALS_CHECK_MS = 1000;
-constexpr uint32_t CREDENTIALS_RETRY_MS = 10000; /* after a login with new ones has failed */
+static constexpr uint32_t CREDENTIALS_CHECK_MS = 1000;
+static constexpr uint32_t CREDENTIALS_RETRY_MS = 10000; /* after a login with new ones has failed */
 /* How long a link with outdated credentials waits for a moment without requests. */
-constexpr uint32_t DRAIN_MS = 2000;
+static constexpr uint32_t DRAIN_MS = 2000;
 
 #ifdef ASSENT_KAFKA
 #define KAFKA_DRIVER &kafka_driver
@@ -217,6 +217,7 @@ void link_note_error(struct link *link, const char *format, ...)
     char text[BROKERS_ERROR_BYTES_MAX];
     va_list args;
     va_start(args, format);
+    /* NOLINTNEXTLINE(clang-analyzer-security.VAList): it forgets va_start() in a second compilation */
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     pthread_mutex_lock(&link->brokers->mutex);
@@ -369,6 +370,7 @@ static bool has_expired(const struct link *link, uint64_t now_ms)
            now_ms - link->used_ms > (link->target.transactional_id[0] != 0 ? FENCED_IDLE_MS : IDLE_MS);
 }
 
+/* NOLINTBEGIN(clang-analyzer-core.StackAddressEscape): TAILQ_REMOVE() unlinks the placeholder */
 static void on_tick(uv_timer_t *timer)
 {
     struct brokers *brokers = timer->data;
@@ -394,6 +396,7 @@ static void on_tick(uv_timer_t *timer)
     if (LIST_EMPTY(&brokers->links))
         uv_timer_stop(timer);
 }
+/* NOLINTEND(clang-analyzer-core.StackAddressEscape) */
 
 static void deliver_finished(struct brokers *brokers)
 {

@@ -8,7 +8,7 @@
 
 #include "node/executor/brokers/link.h"
 
-constexpr size_t SUSPECTS_ROUTES_NR = 256;
+static constexpr size_t SUSPECTS_ROUTES_NR = 256;
 
 /* Of one connection.  Zero it, and initialize `waiting`. */
 struct suspects {
