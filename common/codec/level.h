@@ -129,6 +129,7 @@ enum {
     LEVEL_REPEATED_TRIES = 30,       /* a repeated try that may have left a lasting write is flagged */
     LEVEL_NO_EMPTY_VALUES = 30,      /* an empty filter value or query URL is refused */
     LEVEL_NAMESPACE_CLOCKS = 30,     /* new sequences, clocks and versions belong to their namespace */
+    LEVEL_WAITS_IN_HEADS = 30,       /* a large step stores its acknowledgeMs before its payload */
     LEVEL_PREVIOUS_RELEASE = 29,     /* the newest level of the previous release */
     LEVEL_NEWEST = 30
 };

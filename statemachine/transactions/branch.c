@@ -404,7 +404,9 @@ static int branch_report_one(struct apply *a, const struct report *r)
         return refuse(a, ASSENT_INVALID, "op: a number of enum sm_op");
     bool whole = r->op == SM_OP_QUERY || r->op == SM_OP_CALLBACK;
     if (!whole) {
-        if (!branch_load(a->txn, xid, name, &ordinal, &plan))
+        /* Only a call that has not succeeded needs the retry policy, which follows the payload. */
+        if (!(r->outcome == SM_OUTCOME_SUCCESS ? branch_load_head : branch_load)(a->txn, xid, name, &ordinal,
+                                                                                 &plan))
             return refuse(a, ASSENT_BRANCH_NOT_FOUND, "no branch %.*s", (int)name.size,
                           (const char *)name.base);
         if (!branch_has(&plan, (int)r->op))

@@ -69,13 +69,13 @@ struct branch_plan {
     struct retry_policy retry;      /* base 0: the transaction's */
     uint32_t retry_given;           /* from a command: the values it names, as retry_given() has them */
     uint64_t acknowledge_ms;        /* 202 waits for an acknowledgement so long; 0: 202 is ONGOING */
-    bool has_long_wait;             /* private: of a loaded one */
+    uint8_t format;                 /* private: of a loaded one */
     struct assent_bytes statements; /* as stored: walk with sm_work_statement() */
     const struct codec_node *statement_list; /* as in the command */
     struct sm_try_options try_options;
     char database_url[sizeof("xa://") + RESOURCE_NAME_BYTES_MAX]; /* private: database.h */
 
-    bool is_step;                          /* these three: step.h; the first belongs to the head */
+    bool is_step;                          /* these three: step.h; the first two belong to the head */
     struct assent_bytes step, signing_key; /* the latter may be encrypted */
 
     bool keep_result;                     /* these three: result.h */
@@ -88,7 +88,7 @@ void branch_plan_decode(struct assent_bytes row, struct branch_plan *p);
 bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                       struct branch_plan *p);
 /* Of a row larger than `bytes_max`, load only the head, without decompressing the payload: `row_size`,
- * `registered_us`, `timeout_ms`, `name`, `forward` and `url`.  That is enough for branch_progress_load(). */
+ * `registered_us`, `timeout_ms`, `name`, `forward`, `url` and `step`.  That is enough for branch_progress_load(). */
 bool branch_plan_load_if_small(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                                size_t bytes_max, struct branch_plan *p);
 static inline bool branch_plan_load_head(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
@@ -96,6 +96,10 @@ static inline bool branch_plan_load_head(struct store_txn *store, struct assent_
 {
     return branch_plan_load_if_small(store, xid, ordinal, 0, p);
 }
+/* The head, and of a saga's step also `acknowledge_ms` and `keep_result`.  Only a step that was stored below
+ * LEVEL_WAITS_IN_HEADS is decompressed for them. */
+bool branch_plan_load_wait(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                           struct branch_plan *p);
 /* Is `op` one of its operations: its two, and the try when there is one? */
 bool branch_has(const struct branch_plan *p, int op);
 /* Take a branch of a transaction of `mode` from a command (`args`: the fields of TXN_BRANCH, the
@@ -120,6 +124,9 @@ bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent
 /* The same, with its plan. */
 bool branch_load(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
                  uint32_t *ordinal, struct branch_plan *plan);
+/* The same, with the head of its plan. */
+bool branch_load_head(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
+                      uint32_t *ordinal, struct branch_plan *plan);
 /* Is what is stored there, of transaction `t`, the same branch as `p` (from a command)? */
 bool branch_same(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
                  const struct branch_plan *p);

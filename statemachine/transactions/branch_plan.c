@@ -189,8 +189,9 @@ int branch_plan_check(struct apply *a, const struct codec_node *args, uint32_t o
 
 enum {
     PLAN_FORMAT = 2,
-    PLAN_FORMAT_STEP = 3,     /* the same, with name and key before the headers */
-    PLAN_FORMAT_LONG_WAIT = 4 /* the same as 2, with the upper half of `acknowledge_ms` before the headers */
+    PLAN_FORMAT_STEP = 3,      /* the same, with name and key before the headers */
+    PLAN_FORMAT_LONG_WAIT = 4, /* the same as 2, with the upper half of `acknowledge_ms` before the headers */
+    PLAN_FORMAT_HEAD_WAIT = 5  /* the same as 2, with all of it and `keep_result` before the headers */
 };
 #define PLAN_BUSINESS_DATA 0x40 /* these: in the protocol's byte */
 #define PLAN_KEEP_RESULT   0x20
@@ -272,24 +273,37 @@ static void plan_statements_put(struct row_writer *w, const struct branch_plan *
 
 #define PLAN_BYTES_SMALL 1024
 
+#define PLAN_HEAD_WAIT_BYTES (8 + 1)
+
+static uint8_t choose_format(const struct branch_plan *p, uint32_t level, size_t size)
+{
+    if (p->is_step)
+        return PLAN_FORMAT_STEP;
+    if (level >= LEVEL_WAITS_IN_HEADS && p->forward == SM_OP_ACTION && size > STORE_PREFIX_BYTES)
+        return PLAN_FORMAT_HEAD_WAIT;
+    return p->acknowledge_ms > UINT32_MAX ? PLAN_FORMAT_LONG_WAIT : PLAN_FORMAT;
+}
+
 /* The row is in `small`, or else the caller's to free. */
-static struct row_writer encode_plan(const struct branch_plan *p, uint8_t small[PLAN_BYTES_SMALL])
+static struct row_writer encode_plan(const struct branch_plan *p, uint32_t level,
+                                     uint8_t small[PLAN_BYTES_SMALL])
 {
     bool stored = p->header_map == NULL; /* the plan was loaded, or it has none */
     size_t headers = stored ? p->headers.size : headers_size(p->header_map), n_ops = 0;
-    const uint32_t upper_ms = (uint32_t)(p->acknowledge_ms >> 32);
     size_t sources = result_sources_size(p), statements = plan_statements_size(p, sources);
     size_t room = 1 + 8 + 4 + row_bytes_size(p->name) + 1 + 4 + headers + row_bytes_size(p->payload) +
-                  PLAN_OPTIONS + statements + sources + (upper_ms != 0 ? 4 : 0) +
+                  PLAN_OPTIONS + statements + sources +
                   (p->is_step ? row_bytes_size(p->step) + row_bytes_size(p->signing_key) : 0) +
                   (p->content.has_key ? row_bytes_size(p->content.key_base64) : 0);
     for (int op = SM_OP_CONFIRM; op < SM_OP_NR; op++) {
         room += branch_has(p, op) ? 1 + row_bytes_size(p->url[op]) : 0;
         n_ops += branch_has(p, op);
     }
+    const uint8_t format = choose_format(p, level, room);
+    room += format == PLAN_FORMAT_LONG_WAIT ? 4 : format == PLAN_FORMAT_HEAD_WAIT ? PLAN_HEAD_WAIT_BYTES : 0;
     struct row_writer w = {room <= PLAN_BYTES_SMALL ? small : malloc(room), 0, room};
     assert(w.base != NULL);
-    row_put_u8(&w, p->is_step ? PLAN_FORMAT_STEP : upper_ms != 0 ? PLAN_FORMAT_LONG_WAIT : PLAN_FORMAT);
+    row_put_u8(&w, format);
     row_put_u64(&w, (uint64_t)p->registered_us);
     row_put_u32(&w, p->timeout_ms);
     row_put_bytes(&w, p->name);
@@ -304,8 +318,12 @@ static struct row_writer encode_plan(const struct branch_plan *p, uint8_t small[
         row_put_bytes(&w, p->step);
         row_put_bytes(&w, p->signing_key);
     }
-    if (upper_ms != 0)
-        row_put_u32(&w, upper_ms);
+    if (format == PLAN_FORMAT_LONG_WAIT)
+        row_put_u32(&w, (uint32_t)(p->acknowledge_ms >> 32));
+    if (format == PLAN_FORMAT_HEAD_WAIT) {
+        row_put_u64(&w, p->acknowledge_ms);
+        row_put_u8(&w, p->keep_result);
+    }
     if (stored) {
         row_put_bytes(&w, p->headers);
     } else {
@@ -344,33 +362,32 @@ uint64_t branch_hash_plan(const struct branch_plan *plan, uint64_t seed)
     p.acknowledge_ms = cut_wait_ms(plan);
     p.try_options = (struct sm_try_options){.isolation = p.try_options.isolation};
     p.retry = (struct retry_policy){0};
-    const struct row_writer w = encode_plan(&p, small);
+    const struct row_writer w = encode_plan(&p, LEVEL_OLDEST, small); /* stored digests depend on it */
     const uint64_t hash = store_hash(row_written(&w), seed);
     if (w.base != small)
         free(w.base);
     return hash;
 }
 
-static void plan_put(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+static void plan_put(const struct apply *a, struct assent_bytes xid, uint32_t ordinal,
                      const struct branch_plan *p)
 {
     uint8_t small[PLAN_BYTES_SMALL];
-    const struct row_writer w = encode_plan(p, small);
+    const struct row_writer w = encode_plan(p, a->level, small);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PLAN, ordinal);
-    usage_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
+    usage_put(a->txn, STORE_BRANCHES, key_bytes(&k), row_written(&w));
     if (w.base != small)
         free(w.base);
 }
 
-/* The fields up to the URLs. */
+/* The fields up to the URLs, and then a declared step's name or a saga step's wait. */
 static void take_plan_head(struct assent_bytes *r, size_t row_size, struct branch_plan *p)
 {
     *p = (struct branch_plan){.row_size = row_size};
-    uint64_t format = row_take_u8(r);
-    row_require(format == PLAN_FORMAT || format == PLAN_FORMAT_STEP || format == PLAN_FORMAT_LONG_WAIT);
-    p->has_long_wait = format == PLAN_FORMAT_LONG_WAIT;
-    p->is_step = format == PLAN_FORMAT_STEP;
+    p->format = row_take_u8(r);
+    row_require(p->format >= PLAN_FORMAT && p->format <= PLAN_FORMAT_HEAD_WAIT);
+    p->is_step = p->format == PLAN_FORMAT_STEP;
     p->registered_us = (int64_t)row_take_u64(r);
     p->timeout_ms = row_take_u32(r);
     p->name = row_take_bytes(r);
@@ -381,13 +398,20 @@ static void take_plan_head(struct assent_bytes *r, size_t row_size, struct branc
             p->forward = (enum sm_op)op;
         p->url[op] = row_take_bytes(r);
     }
+    if (p->is_step)
+        p->step = row_take_bytes(r);
+    if (p->format == PLAN_FORMAT_HEAD_WAIT) {
+        p->acknowledge_ms = row_take_u64(r);
+        p->keep_result = row_take_u8(r) != 0;
+    }
 }
 
 /* Does a prefix of STORE_PREFIX_BYTES contain all that take_plan_head() takes? */
 static bool holds_plan_head(struct assent_bytes r)
 {
     static_assert(1 + 8 + 4 + 4 + ASSENT_NAME_BYTES_MAX + 1 <= STORE_PREFIX_BYTES, "all but the URLs fits");
-    row_take(&r, 1 + 8 + 4);
+    const uint8_t format = row_take_u8(&r);
+    row_take(&r, 8 + 4);
     row_take_bytes(&r);
     for (uint64_t n = row_take_u8(&r); n > 0; n--) {
         if (r.size < 1 + 4)
@@ -398,16 +422,18 @@ static bool holds_plan_head(struct assent_bytes r)
             return false;
         row_take(&r, size);
     }
-    return true;
+    if (format == PLAN_FORMAT_STEP) {
+        const size_t size = r.size >= 4 ? row_take_u32(&r) : SIZE_MAX;
+        return size <= r.size;
+    }
+    return format != PLAN_FORMAT_HEAD_WAIT || r.size >= PLAN_HEAD_WAIT_BYTES;
 }
 
 static void take_plan_rest(struct assent_bytes r, struct branch_plan *p)
 {
-    if (p->is_step) {
-        p->step = row_take_bytes(&r);
+    if (p->is_step)
         p->signing_key = row_take_bytes(&r);
-    }
-    const uint64_t upper_ms = p->has_long_wait ? row_take_u32(&r) : 0;
+    const uint64_t upper_ms = p->format == PLAN_FORMAT_LONG_WAIT ? row_take_u32(&r) : p->acknowledge_ms >> 32;
     p->headers = row_take_bytes(&r);
     p->payload = row_take_bytes(&r);
     uint8_t protocol = row_take_u8(&r);
@@ -463,6 +489,16 @@ bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t
     return true;
 }
 
+bool branch_plan_load_wait(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                           struct branch_plan *p)
+{
+    if (!branch_plan_load_if_small(store, xid, ordinal, STORE_PREFIX_BYTES, p))
+        return false;
+    const bool has_wait =
+        p->row_size <= STORE_PREFIX_BYTES || p->forward != SM_OP_ACTION || p->format == PLAN_FORMAT_HEAD_WAIT;
+    return has_wait || branch_plan_load(store, xid, ordinal, p);
+}
+
 bool sm_work_header(struct assent_bytes *headers, struct assent_bytes *name, struct assent_bytes *value)
 {
     if (headers->size == 0)
@@ -502,13 +538,16 @@ bool branch_load(struct store_txn *store, struct assent_bytes xid, struct assent
            (branch_find(store, xid, name, ordinal) && branch_plan_load(store, xid, *ordinal, plan));
 }
 
-bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
-                 uint32_t *ordinal)
+static bool is_named_by_position(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
+                                 uint32_t *ordinal, struct branch_plan *head)
 {
-    struct branch_plan plan;
-    if (branch_parse_default_name(name, ordinal) && branch_plan_load_head(store, xid, *ordinal, &plan) &&
-        bytes_equal(plan.name, name))
-        return true;
+    return branch_parse_default_name(name, ordinal) && branch_plan_load_head(store, xid, *ordinal, head) &&
+           bytes_equal(head->name, name);
+}
+
+static bool find_by_name(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
+                         uint32_t *ordinal)
+{
     struct store_key k;
     name_key(&k, xid, name);
     struct assent_bytes value;
@@ -516,6 +555,20 @@ bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent
         return false;
     *ordinal = row_take_u32(&value);
     return true;
+}
+
+bool branch_load_head(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
+                      uint32_t *ordinal, struct branch_plan *plan)
+{
+    return is_named_by_position(store, xid, name, ordinal, plan) ||
+           (find_by_name(store, xid, name, ordinal) && branch_plan_load_head(store, xid, *ordinal, plan));
+}
+
+bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
+                 uint32_t *ordinal)
+{
+    struct branch_plan plan;
+    return is_named_by_position(store, xid, name, ordinal, &plan) || find_by_name(store, xid, name, ordinal);
 }
 
 bool branch_headers_same(struct assent_bytes stored, const struct codec_node *map)
@@ -564,7 +617,7 @@ void branch_add(struct apply *a, struct assent_bytes xid, struct txn *t, const s
     struct branch_plan kept = *plan;
     if (a->level >= 2) /* before it the values that a branch did not name were the defaults */
         retry_fill(&kept.retry, plan->retry_given, &t->retry);
-    plan_put(a->txn, xid, ordinal, &kept);
+    plan_put(a, xid, ordinal, &kept);
     if (database_has(plan))
         txn_index_incarnation(a->txn, xid, t);
     uint32_t place;
@@ -586,7 +639,7 @@ void branch_add(struct apply *a, struct assent_bytes xid, struct txn *t, const s
 void branch_plan_change(struct apply *a, struct assent_bytes xid, uint32_t ordinal,
                         const struct branch_plan *plan)
 {
-    plan_put(a->txn, xid, ordinal, plan);
+    plan_put(a, xid, ordinal, plan);
 }
 
 bool branch_remove_below(struct store_txn *store, struct assent_bytes xid, uint8_t kind, uint32_t rows)

@@ -46,7 +46,7 @@ static bool needs_evidence(struct store_txn *store, struct assent_bytes xid, con
     if (kind == DECIDES_NOTHING || delegate_is_open(t))
         return false;
     if (kind == DECIDES_SKIP)
-        return branch_load(store, xid, d->branch, &ordinal, &plan) && database_has(&plan);
+        return branch_load_head(store, xid, d->branch, &ordinal, &plan) && database_has(&plan);
     if (is_decided(t))
         return kind == DECIDES_STOP && has_databases;
     return t->message.outbox || (t->restored && (has_databases || t->children > 0));

@@ -169,6 +169,22 @@ struct sm_result result_load(struct store_txn *store, struct assent_bytes xid, u
     return decode_result(row);
 }
 
+/* The beginning of its row, and the size of all of it.  False: there is none. */
+static bool load_prefix(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                        struct assent_bytes *prefix, size_t *size)
+{
+    struct store_key k;
+    branch_key(&k, xid, BRANCH_KEY_RESULT, ordinal);
+    return store_get_prefix(store, STORE_BRANCHES, key_bytes(&k), prefix, size);
+}
+
+bool result_exists(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal)
+{
+    struct assent_bytes prefix;
+    size_t size;
+    return load_prefix(store, xid, ordinal, &prefix, &size);
+}
+
 void result_put(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal, const struct sm_result *r)
 {
     const size_t size = 1 + row_bytes_size(r->branch) + row_bytes_size(r->value);
@@ -206,9 +222,11 @@ bool result_is_missing(const struct apply *a, struct assent_bytes xid, const str
     struct branch_plan plan;
     if (a->level < LEVEL_RELEASE_0_6 || !t->keeps_results)
         return false;
-    const struct sm_result result = result_load(a->txn, xid, ordinal);
-    if (result.kind != SM_RESULT_TOO_LARGE)
+    struct assent_bytes prefix;
+    size_t size;
+    if (!load_prefix(a->txn, xid, ordinal, &prefix, &size) || row_take_u8(&prefix) != SM_RESULT_TOO_LARGE)
         return false;
+    const struct sm_result result = result_load(a->txn, xid, ordinal);
     for (uint32_t i = 0; i < t->branches && branch_plan_load(a->txn, xid, i, &plan); i++)
         for (struct assent_bytes names = plan.sources; names.size > 0;)
             if (bytes_equal(row_take_bytes(&names), result.branch))
@@ -250,13 +268,17 @@ void result_show_status(struct apply *a, struct assent_bytes xid, const struct t
     key_u8(&prefix, BRANCH_KEY_RESULT);
     codec_writer_init(&pairs);
     store_cursor_open_prefix(&cursor, a->txn, STORE_BRANCHES, key_bytes(&prefix));
-    for (bool there = store_cursor_seek(&cursor, key_bytes(&prefix), &key, &row);
-         there && key.size > prefix.size; there = store_cursor_next(&cursor, &key, &row)) {
-        const struct sm_result r = decode_result(row);
-        if (r.kind == SM_RESULT_TOO_LARGE || codec_written(&pairs).size + row.size > STATUS_BYTES_MAX) {
+    for (bool there = store_cursor_seek(&cursor, key_bytes(&prefix), &key, NULL);
+         there && key.size > prefix.size; there = store_cursor_next(&cursor, &key, NULL)) {
+        size_t size;
+        (void)store_get_prefix(a->txn, STORE_BRANCHES, key, &row, &size);
+        if (row.base[0] == SM_RESULT_TOO_LARGE || codec_written(&pairs).size + size > STATUS_BYTES_MAX) {
             omitted++;
             continue;
         }
+        if (row.size < size)
+            (void)store_get(a->txn, STORE_BRANCHES, key, &row);
+        const struct sm_result r = decode_result(row);
         codec_text(&pairs, r.branch);
         if (r.value.size > 0)
             codec_json(&pairs, r.value);

@@ -29,6 +29,7 @@ bool result_sources_same(struct assent_bytes stored, const struct codec_node *li
 
 /* Borrows from the store.  Without a row the kind is SM_RESULT_UNKNOWN. */
 struct sm_result result_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal);
+bool result_exists(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal);
 void result_put(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                 const struct sm_result *r);
 /* Store a result unless the branch has one or did not ask for it.  True: stored. */

@@ -91,7 +91,8 @@ bool seata_step_late(const struct txn *t, const struct branch_plan *p)
 void seata_over(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     struct branch_plan plan;
-    if (t->branches == 0 || !branch_plan_load(a->txn, xid, 0, &plan) || !is_step(&plan))
+    if (t->branches == 0 || !branch_plan_load_head(a->txn, xid, 0, &plan) || !is_step(&plan) ||
+        !branch_plan_load(a->txn, xid, 0, &plan))
         return;
     change(t, &plan, true);
     branch_plan_change(a, xid, 0, &plan);
@@ -193,7 +194,7 @@ static bool is_retried(struct store_txn *store, struct assent_bytes xid, const s
     struct branch_progress p;
     if (!txn_in_order(t))
         return t->failures > 0;
-    if (txn_is_waiting(t) || !branch_plan_load(store, xid, t->cursor, &plan))
+    if (txn_is_waiting(t) || !branch_plan_load_head(store, xid, t->cursor, &plan))
         return false;
     branch_progress_load(store, xid, t->cursor, t, &plan, &p);
     return p.errors > 0;

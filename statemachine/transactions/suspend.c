@@ -56,7 +56,7 @@ struct kept {
 static void kept_load(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
                       struct kept *k)
 {
-    bool there = branch_plan_load(a->txn, xid, i, &k->plan);
+    bool there = branch_plan_load_wait(a->txn, xid, i, &k->plan);
     assert(there);
     branch_progress_load(a->txn, xid, i, t, &k->plan, &k->p);
     assert(k->p.error.size <= TXN_ERROR_BYTES_MAX);

@@ -122,9 +122,11 @@ static uint32_t perhaps_tried(struct apply *a, struct assent_bytes xid, const st
     uint32_t next;
     if (a->level < LEVEL_TRIES_AHEAD || !try_ahead(a->txn, xid, t, &next))
         return UINT32_MAX;
-    bool there = branch_plan_load(a->txn, xid, t->cursor, &plan);
+    bool there = branch_plan_load_head(a->txn, xid, t->cursor, &plan);
     assert(there);
     branch_progress_load(a->txn, xid, t->cursor, t, &plan, &p);
+    if (p.status != BRANCH_TRYING && p.errors > 0) /* for its retry limit */
+        (void)branch_plan_load(a->txn, xid, t->cursor, &plan);
     /* Errors do not prove that the try of an earlier leader has failed. */
     const bool is_unknown =
         p.status == BRANCH_TRYING || (a->level >= LEVEL_TRIES_GIVEN_UP && branch_given_up(&plan, &p));

@@ -69,8 +69,11 @@ static uint32_t branches_shown(struct apply *a, struct assent_bytes xid, const s
     struct branch_plan plan;
     uint32_t n = 0;
     for (; n < t->branches && n < ASSENT_PAGE_ROWS_MAX; n++) {
-        if (!branch_plan_load(a->txn, xid, n, &plan))
+        if (!branch_plan_load_head(a->txn, xid, n, &plan))
             break; /* its removal is under way */
+        if (n > 0 && size + plan.row_size > SHOWN_BYTES_MAX)
+            break;
+        (void)branch_plan_load(a->txn, xid, n, &plan);
         struct branch_progress p;
         branch_progress_load(a->txn, xid, n, t, &plan, &p);
         size +=

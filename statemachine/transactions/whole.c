@@ -34,6 +34,19 @@ struct txn_callback txn_callback_load(struct store_txn *store, struct assent_byt
                                  parts[4], parts[5], parts[6], parts[7]};
 }
 
+struct assent_bytes txn_callback_load_url(struct store_txn *store, struct assent_bytes xid)
+{
+    struct store_key k = {.size = 0};
+    struct assent_bytes prefix;
+    size_t size;
+    key_text(&k, xid);
+    key_u8(&k, TXN_ROW_CALLBACK);
+    if (!store_get_prefix(store, STORE_TXNS, key_bytes(&k), &prefix, &size))
+        return (struct assent_bytes){NULL, 0};
+    const uint32_t url_size = row_take_u32(&prefix);
+    return url_size <= prefix.size ? row_take(&prefix, url_size) : txn_callback_load(store, xid).url;
+}
+
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us)
 {
     if (t->whole_due_us != 0)

@@ -18,6 +18,8 @@ struct txn_callback {
 void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const struct txn_callback *callback);
 /* Borrowed from the store; all empty if there is no such row. */
 struct txn_callback txn_callback_load(struct store_txn *store, struct assent_bytes xid);
+/* Only its URL, without decompressing the payload. */
+struct assent_bytes txn_callback_load_url(struct store_txn *store, struct assent_bytes xid);
 /* Make it due, or (0) take it away; does not save. */
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us);
 /* The call was made and settled nothing: again after a wait of at least so long, which grows

@@ -233,7 +233,6 @@ static void whole_load(struct walk *w, struct sm_work *out)
     out->signing_key = callback.signing_key;
     out->headers = out->statements = out->prepared_id = (struct assent_bytes){NULL, 0};
     out->forgotten_us = 0;
-    out->timeout_ms = w->head.call_timeout_ms;
     out->protocol = w->head.protocol;
     out->urgent = true;
 }
@@ -274,8 +273,12 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
-        whole_load(w, out);
-        return true;
+        out->timeout_ms = t->call_timeout_ms;
+        if (bytes_max > 0)
+            whole_load(w, out);
+        else
+            out->url = txn_callback_load_url(w->txn, out->xid);
+        return bytes_max > 0;
     }
     there = bytes_max == SIZE_MAX
                 ? branch_plan_load(w->txn, out->xid, out->ordinal, &plan)

@@ -84,7 +84,7 @@ void workflow_write(struct apply *a, struct assent_bytes xid, const struct txn *
     wall_pair(a->wall, a->out, "nextCallbackUs", t->whole_due_us);
     codec_pair_uint(a->out, "callbacks", t->whole_attempts);
     txn_pair_body(a->out, "result", txn_row_get(a->txn, xid, TXN_ROW_RESULT));
-    bool there = branch_plan_load(a->txn, xid, 0, &(struct branch_plan){0}) && !PLANTED(STEPS_NOT_SHOWN);
+    bool there = branch_plan_load_head(a->txn, xid, 0, &(struct branch_plan){0}) && !PLANTED(STEPS_NOT_SHOWN);
     if (there || t->branches == 0) {
         write_steps(a, xid, t);
     } else { /* its removal is under way */

@@ -12,6 +12,7 @@
 #include "statemachine/expansion.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/store/cache.h"
+#include "statemachine/waits.h"
 
 #define PAYLOAD_BYTES 20000
 
@@ -211,6 +212,88 @@ static void a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes(void 
     assert_int_equal(decompressions, 0);
 }
 
+static void count_wait(void *data, const struct sm_wait *wait)
+{
+    (void)wait;
+    ++*(uint32_t *)data;
+}
+
+/* All that `txn show` and the console ask about "t" besides the transaction itself, before and in a pause. */
+static void examine_without_decompressing(struct sm_harness *h, const char *branch)
+{
+    char args[64];
+    snprintf(args, sizeof args, "{'xid':'t','branch':'%s','action':'skip'}", branch);
+    for (int i = 0; i < 2; i++) {
+        uint32_t budget = 1000, waits = 0;
+        decompressions = 0;
+        sm_find_waits(h->sm, bytes_of("t"), h->now_us, &budget, count_wait, &waits);
+        assert_true(waits > 0);
+        assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS_MANY, "{'xids':['t']}"), ASSENT_OK);
+        assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, args), ASSENT_OK);
+        assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'t'}"), ASSENT_OK);
+        assert_true(sm_count(h, "actions") > 0);
+        assert_int_equal(decompressions, 0);
+        if (i == 0)
+            run(h, COMMAND_TXN_ACT, "{'xid':'t','act':'pause','by':'ann','reason':'r'}");
+    }
+}
+
+static void previews_of_large_steps_decompress_nothing(void **state)
+{
+    struct sm_harness *h = *state;
+    run(h, COMMAND_TXN_BEGIN, "{'xid':'t'}");
+    for (int i = 0; i < 8; i++)
+        run(h, COMMAND_TXN_STEP,
+            "{'xid':'t','branch':'s%d','step':'load','signingKey':'%032d','cancelUrl':'http://p/"
+            "x','payload':'%0*d'}",
+            i, 0, 600000, i);
+    run(h, COMMAND_TXN_ROLLBACK, "{'xid':'t'}");
+    examine_without_decompressing(h, "s7");
+    assert_string_equal(sm_text(h, "pending.0.step"), "load");
+    assert_int_equal(sm_ask(h, QUERY_TXN, "{'xid':'t'}"), ASSENT_OK);
+    assert_int_equal(sm_count(h, "branches"), 5);
+    assert_int_equal(decompressions, 2 * 5); /* once to measure each, and once to show it */
+}
+
+static void previews_and_waits_of_a_large_saga_decompress_nothing(void **state)
+{
+    struct sm_harness *h = *state;
+    run(h, COMMAND_SAGA_SUBMIT,
+        "{'xid':'t','steps':[{'acknowledgeMs':5000000000,'payload':'%0*d'},"
+        "{'actionUrl':'http://p/a','compensateUrl':'http://p/c','payload':'%0*d'}]}",
+        PAYLOAD_BYTES, 1, PAYLOAD_BYTES, 2);
+    examine_without_decompressing(h, "01");
+    run(h, COMMAND_TXN_ACT, "{'xid':'t','act':'resume','by':'ann','reason':'r'}");
+    assert_int_equal(sm_ask(h, QUERY_TXN, "{'xid':'t'}"), ASSENT_OK);
+    assert_in_range(sm_int(h, "branches.0.acknowledgeUs") - sm_int(h, "createdUs"), 5000000000000,
+                    5000001000000);
+}
+
+static void previews_of_a_large_workflow_decompress_nothing(void **state)
+{
+    run(*state, COMMAND_WORKFLOW_PREPARE, "{'xid':'t','name':'n','callbackUrl':'http://p/w','data':'%0*d'}",
+        PAYLOAD_BYTES, 1);
+    sm_advance(*state, 3600000);
+    examine_without_decompressing(*state, SM_WHOLE);
+    assert_string_equal(sm_text(*state, "pending.0.url"), "http://p/w");
+}
+
+static void a_status_decompresses_only_the_results_that_it_shows(void **state)
+{
+    struct sm_harness *h = *state;
+    run(h, COMMAND_TXN_BEGIN, "{'xid':'t'}");
+    for (int i = 0; i < 30; i++) {
+        run(h, COMMAND_TXN_BRANCH,
+            "{'xid':'t','branch':'b%d','confirmUrl':'http://p/c','cancelUrl':'http://p/x','keepResult':true}",
+            i);
+        run(h, COMMAND_BRANCH_CHANGE, "{'xid':'t','branch':'b%d','result':'%060000d'}", i, i);
+    }
+    decompressions = 0;
+    assert_int_equal(sm_ask(h, QUERY_TXN_STATUS, "{'xid':'t'}"), ASSENT_OK);
+    assert_int_equal(sm_uint(h, "resultsOmitted"), 13);
+    assert_in_range(decompressions, 1, sm_count(h, "results"));
+}
+
 static void pages_of_a_bulk_action_are_bounded_in_bytes(void **state)
 {
     struct sm_harness *h = *state;
@@ -385,6 +468,10 @@ int main(void)
         CASE(an_entry_that_writes_much_is_applied_in_parts),
         CASE(a_small_part_of_an_entry_is_not_stored),
         CASE(a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes),
+        CASE(previews_of_large_steps_decompress_nothing),
+        CASE(previews_and_waits_of_a_large_saga_decompress_nothing),
+        CASE(previews_of_a_large_workflow_decompress_nothing),
+        CASE(a_status_decompresses_only_the_results_that_it_shows),
         CASE(pages_of_a_bulk_action_are_bounded_in_bytes),
         CASE(pages_of_a_bulk_action_are_bounded_in_branches),
         CASE(a_page_of_a_bulk_action_reads_nothing_of_later_pages),

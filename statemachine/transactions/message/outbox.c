@@ -101,7 +101,7 @@ static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, st
     struct branch_plan plan;
     uint32_t ordinal;
     return branch.size > 0 && branch.size <= ASSENT_NAME_BYTES_MAX && !text_has_control(branch) &&
-           branch_find(store, xid, branch, &ordinal) && branch_plan_load(store, xid, ordinal, &plan) &&
+           branch_find(store, xid, branch, &ordinal) && branch_plan_load_wait(store, xid, ordinal, &plan) &&
            plan.acknowledge_ms > 0;
 }
 

@@ -208,7 +208,7 @@ static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct 
     struct branch_progress p;
     uint32_t ordinal;
     if (a->level < LEVEL_CORRECTIONS_FLAGGED || txn_stands(t) != TXN_RUNNING ||
-        !branch_load(a->txn, xid, name, &ordinal, &plan))
+        !branch_load_head(a->txn, xid, name, &ordinal, &plan))
         return false;
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     const bool has_failed =
@@ -216,9 +216,8 @@ static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct 
     const bool changes_payload =
         arg_present(a->command, TXN_CORRECT_PAYLOAD) ||
         (a->level >= LEVEL_UNANSWERED_FLAGGED && arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64));
-    const bool has_succeeded =
-        a->level >= LEVEL_UNANSWERED_FLAGGED &&
-        (p.status == BRANCH_ACCEPTED || result_load(a->txn, xid, ordinal).kind != SM_RESULT_UNKNOWN);
+    const bool has_succeeded = a->level >= LEVEL_UNANSWERED_FLAGGED &&
+                               (p.status == BRANCH_ACCEPTED || result_exists(a->txn, xid, ordinal));
     return p.status != BRANCH_FAILED &&
            (database_has(&plan) || has_succeeded || (changes_payload && !has_failed));
 }

@@ -10,8 +10,6 @@
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
-#define NAMED_PLAN_BYTES_MAX 65536u /* a larger step is not decompressed just for its name */
-
 /* All that a command's function can reach, apart from the real state. */
 struct sandbox {
     struct apply a;
@@ -119,11 +117,11 @@ void preview_write_call(struct store_txn *store, struct codec_writer *out, struc
 {
     struct branch_plan plan = {.name = bytes_of(SM_WHOLE)};
     if (is_of_whole(op))
-        plan.url[op] = txn_callback_load(store, xid).url;
+        plan.url[op] = txn_callback_load_url(store, xid);
     else
-        (void)branch_plan_load_if_small(store, xid, ordinal, NAMED_PLAN_BYTES_MAX, &plan);
+        (void)branch_plan_load_head(store, xid, ordinal, &plan);
     codec_pair_text(out, "branch", plan.name);
-    codec_pair_text(out, "step", plan.row_size <= NAMED_PLAN_BYTES_MAX ? plan.step : bytes_of(""));
+    codec_pair_text(out, "step", plan.step);
     codec_pair_cstr(out, "op", sm_op_name(op));
     codec_pair_text(out, "url", plan.url[op]);
 }

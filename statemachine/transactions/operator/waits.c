@@ -131,7 +131,7 @@ static void add_call(struct search *s, struct sm_wait wait)
 static void add_acknowledgement(struct search *s, uint32_t ordinal, const struct branch_progress *p)
 {
     struct branch_plan plan;
-    if (!branch_plan_load(s->store, s->xid, ordinal, &plan))
+    if (!branch_plan_load_wait(s->store, s->xid, ordinal, &plan))
         return;
     const struct assent_bytes url = plan.url[p->status == BRANCH_ACCEPTED ? SM_OP_ACTION : SM_OP_COMPENSATE];
     const bool is_failing = p->errors > 0 || (broker_url_is(url) && s->t.failures > 0);

@@ -48,7 +48,7 @@ static bool started(enum branch_status status)
 static void step_new(struct apply *a, struct assent_bytes xid, uint32_t i, struct branch_plan *plan,
                      struct branch_progress *p)
 {
-    bool there = branch_plan_load(a->txn, xid, i, plan);
+    bool there = branch_plan_load_wait(a->txn, xid, i, plan);
     assert(there);
     *p = (struct branch_progress){.status = BRANCH_REGISTERED};
 }
@@ -577,7 +577,7 @@ void saga_step_failed(struct apply *a, struct assent_bytes xid, struct txn *t, u
 {
     struct branch_plan plan;
     char reason[TXN_REASON_BYTES_MAX];
-    bool there = branch_plan_load(a->txn, xid, i, &plan);
+    bool there = branch_plan_load_head(a->txn, xid, i, &plan);
     assert(there);
     failure_reason(a, t, name, plan.url[SM_OP_ACTION], p->error, reason, sizeof(reason));
     branch_move(p, BRANCH_FAILED);

@@ -23,7 +23,7 @@ bool wait_step_is_compensated(uint32_t level, const struct branch_plan *plan)
 
 bool wait_step_has_success(struct store_txn *store, struct assent_bytes xid, uint32_t i)
 {
-    return result_load(store, xid, i).kind != SM_RESULT_UNKNOWN;
+    return result_exists(store, xid, i);
 }
 
 static void flag_step(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t i,
@@ -45,7 +45,7 @@ void wait_step_flag_uncompensated(struct apply *a, struct assent_bytes xid, stru
         return;
     for (uint32_t i = 0; i < t->branches && branch_plan_load_head(a->txn, xid, i, &plan); i++) {
         if (plan.url[SM_OP_ACTION].size > 0 || plan.url[SM_OP_COMPENSATE].size > 0 ||
-            !branch_plan_load(a->txn, xid, i, &plan) || plan.acknowledge_ms == 0)
+            !branch_plan_load_wait(a->txn, xid, i, &plan) || plan.acknowledge_ms == 0)
             continue;
         branch_progress_load(a->txn, xid, i, t, &plan, &p);
         if (p.action == SM_OUTCOME_SUCCESS)
@@ -82,7 +82,7 @@ bool wait_step_may_reopen(const struct apply *a, struct assent_bytes xid, const 
     if (t->mode != TXN_MODE_SAGA || t->status != TXN_ROLLED_BACK || !t->keeps_results)
         return false;
     for (uint32_t i = 0; i < t->branches && branch_plan_load_head(a->txn, xid, i, &plan); i++)
-        if (plan.url[SM_OP_ACTION].size == 0 && branch_plan_load(a->txn, xid, i, &plan) &&
+        if (plan.url[SM_OP_ACTION].size == 0 && branch_plan_load_wait(a->txn, xid, i, &plan) &&
             wait_step_is_compensated(a->level, &plan) && !wait_step_has_success(a->txn, xid, i))
             return true;
     return false;
