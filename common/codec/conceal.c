@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/codec/bytes.h"
 
@@ -81,11 +82,78 @@ struct assent_bytes conceal_response(struct assent_bytes text)
     return text;
 }
 
-bool conceal_may_have_changed(struct assent_bytes text)
+/* ---- errors and reasons ---- */
+
+static bool has_any_prefix(struct assent_bytes text, const char *const prefixes[])
+{
+    while (*prefixes != NULL && !bytes_have_prefix(text, bytes_of(*prefixes)))
+        prefixes++;
+    return *prefixes != NULL;
+}
+
+/* An error that is missing here is only hidden from viewers. */
+static bool is_own_error(struct assent_bytes error)
+{
+    /* clang-format off */
+    static const char *const prefixes[] = {
+        /* of calls */
+        "Failed to connect to ", "Could not resolve ", "Resolving timed out ", "Connection timed out after ",
+        "Operation timed out after ", "Recv failure: ", "Send failure: ", "Empty reply from server",
+        "SSL certificate ", "TLS connect error", "calls to ", "the URL cannot be called", "the HTTP/2 ",
+        "the response is an HTML page", "the response has a NUL byte", "the response is not that of ",
+        "the response is not one complete JSON", "the response is too large to ", "the work counts as unfinished ",
+        "this node ", "simulated: ", "the broker did not respond ", "RabbitMQ closed the channel",
+        "RabbitMQ rejected the message", "no acknowledgement within ", "acknowledged as failed", "waitFor: ",
+        /* why there is an outcome */
+        "an operator has ", "the evidence did not confirm ", "the outcome is that of ", "the caller's local ",
+        "the caller's database ", "a branch has written to ", "the action has succeeded, but its guard row ",
+        "after a failover or restart", "unfinished at a restore", "the lost cluster ", "cancelled after a restore",
+        "delivered after a restore", "not delivered after a restore",
+        NULL};
+    /* clang-format on */
+    return begins_status(error) || has_any_prefix(error, prefixes) ||
+           (bytes_have_prefix(error, bytes_of("step ")) && bytes_contain(error, " was acknowledged as done"));
+}
+
+struct assent_bytes conceal_error(struct assent_bytes error)
+{
+    if (is_own_error(error))
+        return conceal_response(error);
+    return (struct assent_bytes){(const uint8_t *)PLACEHOLDER, MIN(error.size, strlen(PLACEHOLDER))};
+}
+
+/* Is it one of the reasons that end with ": " and an error? */
+static bool quotes_error(struct assent_bytes reason)
+{
+    static const char *const prefixes[] = {
+        "step ", "try ", "confirm of ", "cancel of ", "action of ", "compensate of ", "query", "url:", NULL};
+    return has_any_prefix(reason, prefixes);
+}
+
+/* DTM's reason, which begins with the URL, has the participant's response without its status. */
+struct assent_bytes conceal_reason(struct assent_bytes reason)
+{
+    const uint8_t *colon = quotes_error(reason) ? memmem(reason.base, reason.size, ": ", 2) : NULL;
+    if (colon == NULL)
+        return conceal_response(reason);
+    const size_t size = (size_t)(colon - reason.base);
+    const bool is_own =
+        !bytes_have_prefix(reason, bytes_of("url:")) && is_own_error(skip_bytes(reason, size + 2));
+    return conceal_response(is_own ? reason : (struct assent_bytes){reason.base, size});
+}
+
+bool conceal_has_status(struct assent_bytes text)
 {
     for (size_t at = 0; at < text.size; at++)
         if (begins_status(skip_bytes(text, at)))
             return true;
+    return false;
+}
+
+bool conceal_may_have_changed(struct assent_bytes text)
+{
+    if (conceal_has_status(text) || (quotes_error(text) && !bytes_contain(text, ": ")))
+        return true;
     return bytes_contain(text, "://") && bytes_contain(text, "?") && bytes_contain(text, "*");
 }
 
@@ -94,7 +162,7 @@ bool conceal_may_have_changed(struct assent_bytes text)
 static bool holds_data(struct assent_bytes key)
 {
     static const char *const keys[] = {"headers",      "payload", "payloadBase64", "keyBase64", "customData",
-                                       "businessData", "data",    "result",        "results"};
+                                       "businessData", "data",    "result",        "results",   "value"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
         if (bytes_equal(key, bytes_of(keys[i])))
             return true;
@@ -132,31 +200,65 @@ static void replace_data(struct codec_arena *arena, const struct codec_node *nod
         codec_replace(arena, node, CODEC_TEXT, bytes_of(PLACEHOLDER));
 }
 
-static void conceal_text(struct codec_arena *arena, const struct codec_node *node)
+typedef struct assent_bytes (*shorten_fn)(struct assent_bytes text);
+
+static void conceal_text(struct codec_arena *arena, const struct codec_node *node, shorten_fn shorten)
 {
     const struct assent_bytes text = codec_as_bytes(node);
-    if (text.size == 0 || memchr(text.base, ':', text.size) == NULL)
+    if (text.size == 0 || (shorten != conceal_error && memchr(text.base, ':', text.size) == NULL))
         return;
     void *copy = malloc(text.size);
     if (copy == NULL)
         abort();
-    codec_replace(arena, node, CODEC_TEXT, conceal_queries(conceal_response(text), copy));
+    codec_replace(arena, node, CODEC_TEXT, conceal_queries(shorten(text), copy));
     free(copy);
 }
 
-/* codec_parse() bounds the depth.  Callers send cursors and xids back, so those stay. */
-void conceal_tree(struct codec_arena *arena, const struct codec_node *tree)
+static bool is_text(const struct codec_node *map, const char *key, const char *text)
 {
-    if (codec_kind(tree) == CODEC_TEXT)
-        conceal_text(arena, tree);
+    return bytes_equal(codec_as_bytes(codec_get(map, key)), bytes_of(text));
+}
+
+/* The rule for the text under `key`.  `parent` is the key of the map itself.  The last error of an outbox table
+ * or of the archive is no application's. */
+static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_node *map,
+                              struct assent_bytes key)
+{
+    if (bytes_equal(key, bytes_of("reason")))
+        return conceal_reason;
+    if (bytes_equal(key, bytes_of("lastError")))
+        return codec_get(map, "xid") != NULL || codec_get(map, "branch") != NULL ? conceal_error
+                                                                                 : conceal_response;
+    if (!bytes_equal(key, bytes_of("detail")) || codec_get(map, "detailCode") == NULL)
+        return conceal_response;
+    /* a reason or an error that statemachine/transactions/operator/cause.c has taken apart */
+    if (is_text(map, "code", "OTHER"))
+        return bytes_equal(parent, bytes_of("cause")) ? conceal_reason : conceal_error;
+    const bool is_error = is_text(map, "code", "STEP_FAILED") || is_text(map, "code", "RETRIES_EXHAUSTED") ||
+                          is_text(map, "code", "SENDER_ROLLED_BACK");
+    return is_error ? conceal_error : conceal_response;
+}
+
+/* codec_parse() bounds the depth.  Callers send cursors and xids back, so those stay. */
+static void conceal_members(struct codec_arena *arena, struct assent_bytes parent,
+                            const struct codec_node *tree)
+{
     for (uint32_t i = 0; i < codec_size(tree); i++) {
         const struct assent_bytes key =
             codec_kind(tree) == CODEC_MAP ? codec_as_bytes(codec_key_at(tree, i)) : bytes_of("");
+        const struct codec_node *member = get_member(tree, i);
         if (holds_data(key))
-            replace_data(arena, get_member(tree, i));
+            replace_data(arena, member);
+        else if (codec_kind(member) != CODEC_TEXT)
+            conceal_members(arena, key, member);
         else if (!bytes_equal(key, bytes_of("next")) && !bytes_equal(key, bytes_of("xid")))
-            conceal_tree(arena, get_member(tree, i));
+            conceal_text(arena, member, choose_rule(parent, tree, key));
     }
+}
+
+void conceal_tree(struct codec_arena *arena, const struct codec_node *tree)
+{
+    conceal_members(arena, bytes_of(""), tree);
 }
 
 bool conceal_result(struct assent_bytes result, struct codec_writer *out)

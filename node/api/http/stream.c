@@ -110,7 +110,8 @@ static void put_event(struct stream *s, const struct sm_event *e)
     struct assent_bytes detail = {e->detail.base,
                                   e->detail.size < DETAIL_BYTES_MAX ? e->detail.size : DETAIL_BYTES_MAX};
     if (!principal_sees_data(&s->listener, (struct need){ROLE_VIEWER, REACH_NAMESPACE}, bytes_of(s->ns)))
-        detail = conceal_queries(conceal_response(detail), concealed);
+        detail =
+            conceal_queries((e->kind == SM_EVENT_CALL ? conceal_error : conceal_reason)(detail), concealed);
     char id[EVENT_ID_TEXT_MAX];
     event_id_text(event_id_of(e), id);
     text_printf(out, "id: %s\nevent: %s\ndata: {\"id\":\"%s\",\"xid\":", id, kind_names[e->kind], id);

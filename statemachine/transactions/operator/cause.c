@@ -11,6 +11,8 @@
 #include "statemachine/transactions/suspend.h"
 
 #define DETAIL_BYTES_MAX 512u
+/* An application words its errors freely.  Matched by these patterns, parts of them would reach viewers. */
+constexpr size_t REASONS_ONLY = 5;
 
 enum part { PART_OP, PART_ACTION, PART_BRANCH, PART_BY, PART_XID, PART_DETAIL, PART_IGNORED, PART_NR };
 
@@ -26,14 +28,14 @@ static const char *const part_words[PART_NR] = {
 static const struct {
     const char *code, *pattern;
 } causes[] = {
-    /* reasons */
+    /* reasons, of which the first REASONS_ONLY are no errors */
     {"RETRIES_EXHAUSTED", "%o of %b failed %_: %d"},
-    {"RETRY_LIMIT", "retry limit %_ reached"},
-    {"RETRY_LIMIT", "RetryCount is greater than RetryLimit%_"},
     {"OPERATOR", "settle %a by %w: %d"},
     {"OPERATOR", "%a by %w: %d"},
     {"STEP_FAILED", "step %b: %d"},
     {"STEP_FAILED", "try %b: %d"},
+    {"RETRY_LIMIT", "retry limit %_ reached"},
+    {"RETRY_LIMIT", "RetryCount is greater than RetryLimit%_"},
     {"TIMEOUT", "timeout"},
     {"TIMEOUT", "Timeout after %_ seconds"},
     {"UNSUBMITTED", REASON_UNSUBMITTED},
@@ -82,7 +84,7 @@ static bool is_valid_part(enum part part, struct assent_bytes value)
         return true;
     if (part_words[part] != NULL)
         return value.size > 0 && values_find_word(part_words[part], value, &position);
-    return value.size > 0 && !conceal_may_have_changed(value) &&
+    return value.size > 0 && !conceal_has_status(value) &&
            (part == PART_IGNORED || value.size <= ASSENT_NAME_BYTES_MAX);
 }
 
@@ -116,9 +118,9 @@ static bool match_pattern(const char *pattern, struct assent_bytes text, struct 
     }
 }
 
-static const char *classify_text(struct assent_bytes text, struct assent_bytes parts[PART_NR])
+static const char *classify_text(struct assent_bytes text, bool is_reason, struct assent_bytes parts[PART_NR])
 {
-    for (size_t i = 0; text.size > 0 && i < sizeof causes / sizeof causes[0]; i++)
+    for (size_t i = is_reason ? 0 : REASONS_ONLY; text.size > 0 && i < sizeof causes / sizeof causes[0]; i++)
         if (match_pattern(causes[i].pattern, text, parts))
             return causes[i].code;
     memset(parts, 0, PART_NR * sizeof *parts);
@@ -130,10 +132,12 @@ void cause_write_pair(struct codec_writer *out, const char *key, struct assent_b
 {
     struct assent_bytes parts[PART_NR], inner[PART_NR];
     uint8_t masked[TXN_REASON_BYTES_MAX]; /* responses mask an error only under its usual keys */
+    const bool is_reason = strcmp(key, "cause") == 0;
     uint32_t pairs = 3;
     if (text.size == 0)
         return;
-    const char *code = classify_text(mask_credentials(text_cut(text, sizeof masked), masked), parts);
+    const char *code =
+        classify_text(mask_credentials(text_cut(text, sizeof masked), masked), is_reason, parts);
     for (enum part part = 0; part < PART_DETAIL; part++)
         pairs += parts[part].size > 0;
     codec_cstr(out, key);
@@ -143,5 +147,5 @@ void cause_write_pair(struct codec_writer *out, const char *key, struct assent_b
         if (parts[part].size > 0)
             codec_pair_text(out, part_names[part], parts[part]);
     codec_pair_text(out, "detail", text_cut(parts[PART_DETAIL], DETAIL_BYTES_MAX));
-    codec_pair_cstr(out, "detailCode", classify_text(parts[PART_DETAIL], inner));
+    codec_pair_cstr(out, "detailCode", classify_text(parts[PART_DETAIL], false, inner));
 }

@@ -49,6 +49,34 @@ static void an_error_ends_before_the_response_that_it_quotes(void **state)
             fail_msg("%s", rows[i][0]);
 }
 
+static void only_known_errors_are_shown(void **state)
+{
+    (void)state;
+    static const char *const rows[][3] = {
+        /* the text, as an error, as a reason */
+        {"UniqueViolation: Key (card)=(4111)", "***", "UniqueViolation: Key (card)=(4111)"},
+        {"card 4111 got HTTP 500: no", "***", "card 4111 got HTTP 500"},
+        {"no", "**", "no"},
+        {"HTTP 500: 4111", "HTTP 500", "HTTP 500"},
+        {"Failed to connect to pay port 80: refused", "Failed to connect to pay port 80: refused",
+         "Failed to connect to pay port 80: refused"},
+        {"step pay: card 4111", "***", "step pay"},
+        {"step pay: HTTP 409: 4111", "***", "step pay: HTTP 409"},
+        {"step pay: no acknowledgement within 5 ms", "***", "step pay: no acknowledgement within 5 ms"},
+        {"compensate of pay failed once: card 4111", "***", "compensate of pay failed once"},
+        {"try pay: Duplicate entry '4111'", "***", "try pay"},
+        {"url:http://pay return failed: calls to 4111 FAILURE", "***", "url:http://pay return failed"},
+        {"", "", ""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct assent_bytes text = bytes_of(rows[i][0]), reason = conceal_reason(text);
+        if (!bytes_equal(conceal_error(text), bytes_of(rows[i][1])) ||
+            !bytes_equal(reason, bytes_of(rows[i][2])) ||
+            (reason.size < text.size && !conceal_may_have_changed(reason)))
+            fail_msg("%s", rows[i][0]);
+    }
+}
+
 static void only_the_number_of_a_key_stays_of_a_payload(void **state)
 {
     (void)state;
@@ -77,6 +105,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(every_value_of_a_query_is_masked),
                                        cmocka_unit_test(an_error_ends_before_the_response_that_it_quotes),
+                                       cmocka_unit_test(only_known_errors_are_shown),
                                        cmocka_unit_test(only_the_number_of_a_key_stays_of_a_payload)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
