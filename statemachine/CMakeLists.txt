@@ -40,6 +40,7 @@ add_library(assent_statemachine STATIC
     clocks/lamport.c
     clocks/object.c
     clocks/registry.c
+    clocks/scope.c
     clocks/sequence.c
     clocks/timestamp.c
     clocks/tso.c
@@ -57,6 +58,7 @@ add_library(assent_statemachine STATIC
     identities/identity.c
     identities/identity_query.c
     move/check.c
+    move/counter_check.c
     move/export.c
     move/gate.c
     move/import.c

@@ -218,7 +218,7 @@ const struct ctl_command commands_table[] = {
              "backup. "
              "After an interruption, repeat the command."},
     {"clock", "list", "GET", BASE "/clocks/{kind}", "kind",
-     "list names; KIND is lamport, vector, version or sequence", .columns = "name value",
+     "list names; KIND is lamport, vector, version or sequence", .columns = "name value shared",
      .fields = "prefix " PAGE, .query = QUERY_INVENTORY},
     {"clock", "remove", "DELETE", BASE "/clocks/{kind}/{name}", "kind name",
      "delete a clock, versioned object or sequence", .audited = true, .command = COMMAND_INVENTORY_REMOVE},
@@ -387,7 +387,7 @@ const struct ctl_command commands_table[] = {
              "the role "
              "admin in both clusters.\n\n"
              "  --dry-run          only check, and name what is missing\n"
-             "  --sequences LIST   sequences that move too; the target refuses the others\n"
+             "  --sequences LIST   shared sequences that move too; the others stay\n"
              "  --follow           let the libraries switch by themselves, until --no-follow\n"
              "  --announce URLS    the target's endpoints for clients, if not those of --to\n"
              "  --without LIST     resources, identities and URL prefixes that it does not use\n"

@@ -8,7 +8,9 @@
 #include <sys/param.h>
 
 #include "statemachine/admin/quota_check.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/shared/sm_private.h"
@@ -177,9 +179,11 @@ static bool repeats_branch(const struct apply *a)
 }
 
 /* The namespace that is charged for what the command creates. */
-static struct assent_bytes find_owner(struct assent_bytes ns, uint32_t type)
+static struct assent_bytes find_owner(struct apply *a)
 {
-    return command_schema(type)->needs.reach == REACH_CLUSTER ? default_namespace : ns;
+    const bool is_shared =
+        command_schema(a->command->type)->needs.reach == REACH_CLUSTER || scope_uses_shared(a);
+    return is_shared ? default_namespace : a->command->session.ns;
 }
 
 /* ---- enforcing ---- */
@@ -220,17 +224,17 @@ static int check_namespace(struct apply *a, struct assent_bytes ns, enum demand 
     return ASSENT_OK;
 }
 
-/* A clock is charged to the default namespace, and the stored response to that of the request. */
+/* A shared clock is charged to the default namespace, and the stored response to that of the request. */
 static int check_command(struct apply *a, enum demand demand)
 {
-    const struct assent_bytes ns = a->command->session.ns, owner = find_owner(ns, a->command->type);
+    const struct assent_bytes ns = a->command->session.ns, owner = find_owner(a);
     const int rv = check_namespace(a, ns, demand);
     return rv == ASSENT_OK && owner.size != ns.size ? check_namespace(a, owner, demand) : rv;
 }
 
 int quota_run_command(struct apply *a, apply_fn function)
 {
-    const struct assent_bytes ns = a->command->session.ns, owner = find_owner(ns, a->command->type);
+    const struct assent_bytes ns = a->command->session.ns, owner = find_owner(a);
     const enum demand demand = a->level >= LEVEL_USAGE ? classify_command(a) : DEMAND_NONE;
     int rv = a->sm->has_quotas ? check_command(a, demand) : ASSENT_OK;
     if (rv == ASSENT_OK)
@@ -269,10 +273,11 @@ int sm_check_quota(struct sm *sm, struct assent_bytes bytes, int64_t now_us, cha
     struct apply a;
     if (!sm->has_quotas || classify_type(command_type(bytes)) < DEMAND_DATA)
         return ASSENT_OK;
-    const bool shared = command_needs(bytes, false, &ns).reach == REACH_CLUSTER;
+    const bool may_be_shared = command_needs(bytes, false, &ns).reach == REACH_CLUSTER ||
+                               command_find_confined(command_type(bytes)) != 0;
     if (ns.size > NAMESPACE_BYTES_MAX ||
         (!load_quota(sm_read(sm), ns, &q) &&
-         !(shared && ns.size > 0 && load_quota(sm_read(sm), default_namespace, &q))) ||
+         !(may_be_shared && ns.size > 0 && load_quota(sm_read(sm), default_namespace, &q))) ||
         !begin_check(sm, bytes, &a, &command) || session_has_reply(a.txn, &command.session))
         return ASSENT_OK;
     a.now_us = MAX(a.now_us, now_us);

@@ -150,8 +150,8 @@ static uint32_t advance_number(struct store_txn *store, enum store_table table, 
     struct assent_bytes stored;
     uint8_t buffer[8];
     struct row_writer row = {buffer, 0, sizeof buffer};
-    const bool found = store_get(store, table, name, &stored);
-    assert(found);
+    if (!store_get(store, table, name, &stored))
+        return 1;
     row_put_u64(&row, add_margin(row_take_u64(&stored), margin));
     usage_put(store, table, name, row_written(&row));
     return 1;
@@ -162,6 +162,8 @@ static uint32_t advance_vector(struct apply *a, struct assent_bytes name, uint64
     struct store_txn *store = a->txn;
     struct domain d;
     domain_load(&d, store, name);
+    if (!d.exists) /* a move has brought only a part of it so far */
+        return 1;
     if (a->level >= LEVEL_SKIPPED_EPOCHS && lost.status != SM_COUNTERS_CURRENT) {
         d.skip = MIN(d.skip + margin, CLOCKS_MARGIN_MAX);
         d.dirty = true;
@@ -178,6 +180,16 @@ static uint32_t advance_vector(struct apply *a, struct assent_bytes name, uint64
     }
     domain_save(&d, store);
     return d.n + 1;
+}
+
+void advance_arrived_counter(struct apply *a, enum store_table table, struct assent_bytes stored,
+                             uint64_t margin)
+{
+    margin = add_margin(advance_lift_counter(a->txn, 0), margin);
+    if (table == STORE_VECTORS)
+        (void)advance_vector(a, stored, margin, (struct period){.status = SM_COUNTERS_STALE});
+    else
+        (void)advance_number(a->txn, table, stored, margin);
 }
 
 /* `after` is the digit of a kind and the last name that was advanced. */

@@ -34,7 +34,9 @@ static struct assent_bytes row_key(struct store_key *k, struct assent_bytes cloc
 
 void domain_load(struct domain *d, struct store_txn *txn, struct assent_bytes clock)
 {
-    d->clock = clock;
+    key_init(&d->name);
+    key_tail(&d->name, clock);
+    d->clock = key_bytes(&d->name);
     d->epoch = d->oldest = d->skip = d->skipped = 0;
     d->next_number = 1;
     d->n = 0;
@@ -293,7 +295,7 @@ static struct assent_bytes record_key(struct store_key *k, const struct domain *
 {
     key_init(k);
     key_text(k, d->clock);
-    key_u8(k, 1);
+    key_u8(k, DOMAIN_BY_EPOCH);
     key_u64(k, epoch);
     return key_bytes(k);
 }
@@ -302,7 +304,7 @@ static struct assent_bytes name_key(struct store_key *k, const struct domain *d,
 {
     key_init(k);
     key_text(k, d->clock);
-    key_u8(k, 2);
+    key_u8(k, DOMAIN_BY_NAME);
     key_tail(k, name);
     return key_bytes(k);
 }

@@ -49,7 +49,8 @@ struct domain_member {
 
 /* Large (about 200 KiB): one per command, on the stack. */
 struct domain {
-    struct assent_bytes clock; /* borrows from the command */
+    struct assent_bytes clock; /* the stored name (scope.h); borrows from `name` */
+    struct store_key name;     /* private */
     uint64_t epoch, oldest, next_number;
     uint64_t skip;    /* numbers that the next epoch leaves out */
     uint64_t skipped; /* numbers between `oldest` and `epoch` that were left out */
@@ -66,6 +67,7 @@ struct domain_counts {
 };
 
 enum domain_row { DOMAIN_SEEN = 1, DOMAIN_SHOWN = 2, DOMAIN_BASE = 3 };
+enum domain_epoch_row { DOMAIN_BY_EPOCH = 1, DOMAIN_BY_NAME = 2 };
 
 /* Load the registry, or an empty one for a clock that does not exist. */
 void domain_load(struct domain *d, struct store_txn *txn, struct assent_bytes clock);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/move_state.h"
@@ -56,16 +57,62 @@ static struct store_key behind(struct assent_bytes name)
     return k;
 }
 
-/* Is it a sequence that has left for another cluster with its namespace? */
-static bool has_moved(struct apply *a, const struct kind *kind, struct assent_bytes name)
+/* Is it the copy of one that has left for another cluster with its namespace? */
+static bool has_moved(struct apply *a, const struct kind *kind, struct assent_bytes stored)
 {
-    struct store_key owner;
+    struct store_key owner = {.size = 0};
     struct move m;
-    return kind->heads == STORE_SEQUENCES && move_find_sequence_owner(a->txn, name, &owner) &&
-           move_load(a->txn, key_bytes(&owner), a->now_us, &m) && m.status == MOVE_MOVED;
+    if (!scope_is_shared(stored))
+        key_tail(&owner, a->command->session.ns);
+    else if (kind->heads != STORE_SEQUENCES || !move_find_sequence_owner(a->txn, stored, &owner))
+        return false;
+    return move_load(a->txn, key_bytes(&owner), a->now_us, &m) && m.status == MOVE_MOVED;
 }
 
-/* A page of names in their order; `next` is the `after` of the following one, nil on the last. */
+/* The first name at or after `from`: of the namespace's own, or of the shared ones.  It borrows from the store,
+ * and is empty if there is none. */
+static struct assent_bytes find_name(struct apply *a, const struct kind *kind, bool shared,
+                                     struct assent_bytes from)
+{
+    struct store_key k, prefix = {.size = 0};
+    struct store_cursor cursor;
+    struct assent_bytes key, ns, name = bytes_of("");
+    if (!shared) {
+        (void)scope_make_name(&prefix, a->command->session.ns, bytes_of(""));
+        from = scope_make_name(&k, a->command->session.ns, from);
+    }
+    store_cursor_open_prefix(&cursor, a->txn, kind->heads, key_bytes(&prefix));
+    while (name.size == 0 && store_cursor_seek(&cursor, from, &key, NULL)) {
+        const struct assent_bytes stored = bytes_take_to(&key, 0), found = scoped_name(stored, &ns);
+        if (!shared || scope_is_shared(stored))
+            name = found;
+        else /* no text has this byte, so the search passes that whole namespace */
+            from = scope_make_name(&k, ns, bytes_of("\xff"));
+    }
+    store_cursor_close(&cursor);
+    return name;
+}
+
+static void write_name(struct apply *a, const struct kind *kind, struct assent_bytes name,
+                       struct codec_writer *out)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    const struct assent_bytes stored = scope_resolve_name(a, kind->heads, a->command->session.ns, name, &k);
+    const bool has_value = kind->counts && store_get(a->txn, kind->heads, stored, &row);
+    const bool shared = scope_is_shared(stored), moved = has_moved(a, kind, stored);
+    codec_map(out, 1u + has_value + shared + moved);
+    codec_pair_text(out, "name", name);
+    if (has_value)
+        codec_pair_uint(out, "value", row_take_u64(&row));
+    if (shared)
+        codec_pair_bool(out, "shared", true);
+    if (moved)
+        codec_pair_bool(out, "moved", true);
+}
+
+/* A page of names in their order; `next` is the `after` of the following one, nil on the last.  Only a reader
+ * of all namespaces gets the shared ones. */
 int query_inventory(struct apply *a)
 {
     const struct command *c = a->command;
@@ -73,33 +120,32 @@ int query_inventory(struct apply *a)
     struct assent_bytes prefix = arg_bytes(c, QUERY_INVENTORY_PREFIX),
                         after = arg_bytes(c, QUERY_INVENTORY_AFTER);
     uint64_t limit = arg_uint(c, QUERY_INVENTORY_LIMIT, LIST_LIMIT_DEFAULT);
-    struct assent_bytes key, value, name = {NULL, 0};
     struct codec_writer rows;
-    struct store_cursor cursor;
     uint32_t n = 0;
     if (kind == NULL)
         return no_kind(a);
     if (limit == 0)
         return refuse(a, ASSENT_INVALID, "limit: 1 to %d", ASSENT_PAGE_ROWS_MAX);
-    codec_writer_init(&rows);
-    store_cursor_open(&cursor, a->txn, kind->heads);
     struct store_key from = behind(after);
-    bool there = store_cursor_seek(&cursor, after.size > 0 ? key_bytes(&from) : prefix, &key, &value);
-    for (; there && starts_with(key, prefix) && n < limit; n++) {
-        const uint8_t *end = memchr(key.base, 0, key.size);
-        name = (struct assent_bytes){key.base, end != NULL ? (size_t)(end - key.base) : key.size};
-        const bool moved = has_moved(a, kind, name);
-        codec_map(&rows, 1u + kind->counts + moved);
-        codec_pair_text(&rows, "name", name);
-        if (kind->counts)
-            codec_pair_uint(&rows, "value", row_take_u64(&value));
-        if (moved)
-            codec_pair_bool(&rows, "moved", true);
+    const struct assent_bytes first = after.size > 0 ? key_bytes(&from) : prefix;
+    struct assent_bytes own = find_name(a, kind, false, first), name = bytes_of("");
+    struct assent_bytes shared = a->reader >= ROLE_VIEWER ? find_name(a, kind, true, first) : bytes_of("");
+    bool more;
+    codec_writer_init(&rows);
+    for (;; n++) {
+        const bool is_own = shared.size == 0 || (own.size > 0 && bytes_compare(own, shared) <= 0);
+        const struct assent_bytes next = is_own ? own : shared;
+        more = next.size > 0 && starts_with(next, prefix);
+        if (!more || n == limit)
+            break;
+        name = next;
+        write_name(a, kind, name, &rows);
         from = behind(name);
-        there = store_cursor_seek(&cursor, key_bytes(&from), &key, &value);
+        if (is_own)
+            own = find_name(a, kind, false, key_bytes(&from));
+        if (bytes_equal(shared, name))
+            shared = find_name(a, kind, true, key_bytes(&from));
     }
-    bool more = there && starts_with(key, prefix);
-    store_cursor_close(&cursor);
     codec_map(a->out, 2);
     codec_pair_page(a->out, "names", n, &rows, more ? &name : NULL);
     return ASSENT_OK;
@@ -137,11 +183,16 @@ int inventory_remove(struct apply *a)
     char subject[ASSENT_NAME_BYTES_MAX + 16];
     if (kind == NULL)
         return no_kind(a);
-    if (kind->heads == STORE_LAMPORT && bytes_equal(name, bytes_of("default")))
+    struct store_key k, events;
+    const struct assent_bytes stored = scope_resolve_name(a, kind->heads, c->session.ns, name, &k);
+    const int rv = scope_check_caller(a, stored);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (kind->heads == STORE_LAMPORT && bytes_equal(stored, lamport_name_default(a, &events)))
         return refuse(a, ASSENT_CONFLICT, "the clock \"default\" stamps events, and must not go back");
-    uint32_t removed = usage_del(a->txn, kind->heads, name);
+    uint32_t removed = usage_del(a->txn, kind->heads, stored);
     for (uint32_t i = 0; i < kind->parts_n; i++)
-        removed += remove_part(a, kind->parts[i], name);
+        removed += remove_part(a, kind->parts[i], stored);
     if (removed == 0)
         return refuse(a, ASSENT_NOT_FOUND, "no %s has this name", kind->name);
     int size =

@@ -2,11 +2,12 @@
  * received stamps. */
 #include "common/planted.h"
 #include "statemachine/clocks/advance.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
 
-/* The clock a call without a name means; timestamp events are stamped by it too. */
+/* The clock a call without a name means; that of the default namespace stamps timestamp events. */
 static const char default_name[] = CLOCK_DEFAULT_NAME;
 
 struct assent_bytes read_clock_name(struct apply *a, uint32_t field)
@@ -34,7 +35,7 @@ static void save(struct store_txn *txn, struct assent_bytes clock, uint64_t valu
 static int reply(struct apply *a, struct assent_bytes clock, uint64_t value, const uint64_t *first)
 {
     codec_map(a->out, first != NULL ? 3 : 2);
-    codec_pair_text(a->out, "clock", clock);
+    codec_pair_text(a->out, "clock", scoped_name(clock, NULL));
     codec_pair_uint(a->out, "value", value);
     if (first != NULL)
         codec_pair_uint(a->out, "first", *first);
@@ -43,21 +44,29 @@ static int reply(struct apply *a, struct assent_bytes clock, uint64_t value, con
 
 /* ---- for timestamp.c ---- */
 
-uint64_t lamport_default(struct store_txn *txn)
+struct assent_bytes lamport_name_default(const struct apply *a, struct store_key *k)
 {
-    return load(txn, (struct assent_bytes){(const uint8_t *)default_name, sizeof default_name - 1});
+    return scope_resolve_name(a, STORE_LAMPORT, bytes_of(""), bytes_of(default_name), k);
 }
 
-void lamport_default_set(struct store_txn *txn, uint64_t value)
+uint64_t lamport_default(struct apply *a)
 {
-    save(txn, (struct assent_bytes){(const uint8_t *)default_name, sizeof default_name - 1}, value);
+    struct store_key k;
+    return load(a->txn, lamport_name_default(a, &k));
+}
+
+void lamport_default_set(struct apply *a, uint64_t value)
+{
+    struct store_key k;
+    save(a->txn, lamport_name_default(a, &k), value);
 }
 
 /* ---- commands and queries ---- */
 
 int lamport_tick(struct apply *a)
 {
-    struct assent_bytes clock = read_clock_name(a, LAMPORT_TICK_CLOCK);
+    struct store_key k;
+    struct assent_bytes clock = scope_resolve_request(a, STORE_LAMPORT, &k);
     uint64_t count = arg_uint(a->command, LAMPORT_TICK_COUNT, 1);
     if (count == 0)
         return refuse(a, ASSENT_INVALID, "count must be at least 1");
@@ -72,7 +81,8 @@ int lamport_tick(struct apply *a)
 
 int lamport_sync(struct apply *a)
 {
-    struct assent_bytes clock = read_clock_name(a, LAMPORT_SYNC_CLOCK);
+    struct store_key k;
+    struct assent_bytes clock = scope_resolve_request(a, STORE_LAMPORT, &k);
     uint64_t value = load(a->txn, clock);
     uint64_t received = PLANTED(LAMPORT_DEAF) ? 0 : arg_uint(a->command, LAMPORT_SYNC_RECEIVED, 0);
     if (!assent_lamport_sync(&value, received) || value > COUNTER_MAX)
@@ -84,6 +94,7 @@ int lamport_sync(struct apply *a)
 /* A clock that nobody has ticked is at 0, or at the margin of a restore. */
 int query_lamport(struct apply *a)
 {
-    struct assent_bytes clock = read_clock_name(a, QUERY_LAMPORT_CLOCK);
+    struct store_key k;
+    struct assent_bytes clock = scope_resolve_request(a, STORE_LAMPORT, &k);
     return reply(a, clock, load(a->txn, clock), NULL);
 }

@@ -44,7 +44,10 @@ static struct dot take_dot(struct assent_bytes *row)
 void object_load(struct object *o, struct store_txn *txn, struct assent_bytes name)
 {
     struct assent_bytes stored;
-    o->name = name;
+    key_init(&o->key);
+    key_tail(&o->key, name);
+    o->name = key_bytes(&o->key);
+    o->written = 0;
     o->resolution = OBJECT_SIBLINGS;
     o->history = OBJECT_HISTORY_DEFAULT;
     o->recorded = o->apart_n = o->siblings_n = 0;
@@ -180,9 +183,9 @@ static void record_put(struct apply *a, const struct object *o, enum object_op o
     row_put_u64(&row, (uint64_t)a->now_us);
     put_dot(&row, dot);
     row_put_vector(&row, past);
-    usage_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 0), row_written(&row));
+    usage_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, o->written, 0), row_written(&row));
     if (value.size > 0)
-        usage_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 1), value);
+        usage_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, o->written, 1), value);
 }
 
 void object_record(const struct object *o, struct store_txn *txn, uint64_t position, struct record *out)
@@ -237,7 +240,7 @@ uint32_t object_positions(const struct object *o, struct store_txn *txn, uint32_
     return n;
 }
 
-static bool is_sibling(const struct object *o, uint64_t position)
+bool object_has_sibling(const struct object *o, uint64_t position)
 {
     for (uint32_t i = 0; i < o->siblings_n; i++)
         if (o->siblings[i].position == position)
@@ -257,7 +260,7 @@ void object_trim(struct object *o, struct store_txn *txn)
     uint32_t n = object_positions(o, txn, 0, positions, max);
     for (uint32_t i = 0; i < n && o->recorded > o->history; i++) {
         struct store_key key;
-        if (is_sibling(o, positions[i]))
+        if (object_has_sibling(o, positions[i]))
             continue;
         usage_del(txn, STORE_VERSION_HISTORY, history_key(&key, o, positions[i], 0));
         usage_del(txn, STORE_VERSION_HISTORY, history_key(&key, o, positions[i], 1));
@@ -349,6 +352,22 @@ void object_settle(struct object *o, struct store_txn *txn)
 
 /* ---- a write ---- */
 
+/* The command's position, unless the object has moved here from a cluster with a longer log. */
+static uint64_t choose_position(const struct apply *a, const struct object *o)
+{
+    struct store_cursor cursor;
+    struct store_key end;
+    struct assent_bytes key;
+    uint64_t newest = 0;
+    if (a->level < LEVEL_NAMESPACE_CLOCKS)
+        return a->position;
+    store_cursor_open(&cursor, a->txn, STORE_VERSION_HISTORY);
+    const bool found = store_cursor_before(&cursor, history_key(&end, o, UINT64_MAX, 0), &key, NULL) &&
+                       history_position(o, key, &newest);
+    store_cursor_close(&cursor);
+    return found && newest >= a->position ? newest + 1 : a->position;
+}
+
 int object_write(struct apply *a, struct object *o, enum object_op op, struct dot dot,
                  const struct assent_vector *past, struct assent_bytes value, bool all)
 {
@@ -372,7 +391,8 @@ int object_write(struct apply *a, struct object *o, enum object_op op, struct do
                       ASSENT_VECTOR_MEMBERS_MAX, OBJECT_APART_MAX);
     }
     assert(size <= UINT32_MAX);
-    o->siblings[o->siblings_n++] = (struct sibling){dot, a->position, (uint32_t)size};
+    o->written = choose_position(a, o);
+    o->siblings[o->siblings_n++] = (struct sibling){dot, o->written, (uint32_t)size};
     /* Nothing is refused from here on. */
     if (kept > 0)
         apply_count_conflict(a);

@@ -44,6 +44,9 @@ const char *object_resolution_name(enum object_resolution r);
 /* -1: no such name. */
 int object_resolution_by_name(struct assent_bytes name);
 
+/* The position of the time in a record's row. */
+enum { OBJECT_RECORD_TIME_AT = 1 };
+
 enum object_op { OBJECT_INCREMENT = 1, OBJECT_MERGE = 2, OBJECT_RESOLVE = 3 };
 
 struct dot {
@@ -60,7 +63,9 @@ struct sibling {
 /* Large (about 400 KiB): one per command, on the stack.  Names borrow from `row` or from
  * the command. */
 struct object {
-    struct assent_bytes name; /* borrows from the command */
+    struct assent_bytes name; /* the stored name (scope.h); borrows from `key` */
+    struct store_key key;     /* private */
+    uint64_t written;         /* the position of the record that object_write() has added; or 0 */
     bool exists;
     enum object_resolution resolution;
     uint32_t history;  /* records to keep, beside those of siblings */
@@ -88,6 +93,8 @@ void object_save(const struct object *o, struct store_txn *txn);
 
 /* Has this write been seen? */
 bool object_covers(const struct object *o, struct dot dot);
+/* Is the record at this position a current value? */
+bool object_has_sibling(const struct object *o, uint64_t position);
 /* The largest counter of a node's writes. */
 uint64_t object_counter(const struct object *o, struct assent_bytes node);
 

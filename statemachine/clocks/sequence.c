@@ -3,6 +3,7 @@
  * Unlike a timestamp oracle the last number is in the log with every call, so a failover leaves
  * no gap; and with a session or an Idempotency-Key a retry gets the numbers it got before. */
 #include "statemachine/clocks/advance.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
@@ -15,7 +16,8 @@ static uint64_t load(struct store_txn *txn, struct assent_bytes name)
 
 int sequence_next(struct apply *a)
 {
-    struct assent_bytes name = arg_bytes(a->command, SEQUENCE_NEXT_NAME);
+    struct store_key k;
+    struct assent_bytes name = scope_resolve_request(a, STORE_SEQUENCES, &k);
     uint64_t count = arg_uint(a->command, SEQUENCE_NEXT_COUNT, 1);
     if (count == 0)
         return refuse(a, ASSENT_INVALID, "count must be at least 1");
@@ -27,7 +29,7 @@ int sequence_next(struct apply *a)
     row_put_u64(&w, last + count);
     usage_put(a->txn, STORE_SEQUENCES, name, row_written(&w));
     codec_map(a->out, 3);
-    codec_pair_text(a->out, "name", name);
+    codec_pair_text(a->out, "name", scoped_name(name, NULL));
     codec_pair_uint(a->out, "first", last + 1);
     codec_pair_uint(a->out, "last", last + count);
     return ASSENT_OK;
@@ -36,9 +38,10 @@ int sequence_next(struct apply *a)
 /* A sequence that nobody has used is at 0, or at the margin of a restore. */
 int query_sequence(struct apply *a)
 {
-    struct assent_bytes name = arg_bytes(a->command, QUERY_SEQUENCE_NAME);
+    struct store_key k;
+    struct assent_bytes name = scope_resolve_request(a, STORE_SEQUENCES, &k);
     codec_map(a->out, 2);
-    codec_pair_text(a->out, "name", name);
+    codec_pair_text(a->out, "name", scoped_name(name, NULL));
     codec_pair_uint(a->out, "last", load(a->txn, name));
     return ASSENT_OK;
 }

@@ -291,7 +291,7 @@ static int create(struct apply *a, struct event *e, struct assent_bytes data)
     struct event there, newest = {.time_us = 0};
     uint8_t bytes[EVENT_VECTORS_BYTES_MAX];
     struct row_writer vectors = {bytes, 0, sizeof bytes};
-    uint64_t lamport = lamport_default(a->txn);
+    uint64_t lamport = lamport_default(a);
     if (event_load(&there, a->txn, e->id))
         return repeat_event(a, e, &there, data, &vectors);
     if (!assent_lamport_sync(&lamport, e->synced ? e->origin_lamport : 0) || lamport > COUNTER_MAX)
@@ -313,7 +313,7 @@ static int create(struct apply *a, struct event *e, struct assent_bytes data)
         e->origin_time_us = a->wall_us;
         e->origin_lamport = lamport;
     }
-    lamport_default_set(a->txn, lamport);
+    lamport_default_set(a, lamport);
     event_put(e, a->txn, data, row_written(&vectors));
     archive_queue_row(a, ARCHIVE_EVENT, e->id);
     for (int i = 0; i < REMOVED_MAX && store_count(a->txn, STORE_EVENTS) > TIMESTAMP_ROWS_MAX; i++)

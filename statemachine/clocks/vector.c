@@ -8,6 +8,7 @@
 #include "statemachine/clocks/advance.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/domain.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/store/row.h"
 
@@ -23,6 +24,12 @@ static struct assent_vector *stamp_of_counts(struct counters *s, const struct do
     return &s->vector;
 }
 
+static void load_domain(struct apply *a, struct domain *d)
+{
+    struct store_key k;
+    domain_load(d, a->txn, scope_resolve_request(a, STORE_VECTORS, &k));
+}
+
 static int twice(struct apply *a)
 {
     return refuse(a, ASSENT_INVALID, "a member stands twice in the vector");
@@ -33,7 +40,7 @@ static int reply(struct apply *a, const struct domain *d, struct assent_bytes no
 {
     struct counters s;
     codec_map(a->out, 4);
-    codec_pair_text(a->out, "clock", d->clock);
+    codec_pair_text(a->out, "clock", scoped_name(d->clock, NULL));
     codec_pair_text(a->out, "node", node);
     codec_pair_uint(a->out, "epoch", d->epoch);
     counters_write(a->out, "vector", stamp_of_counts(&s, d, counts));
@@ -210,12 +217,12 @@ static bool has_reused_name(struct store_txn *store, const struct domain *d,
 }
 
 static int call_with_stamp(struct apply *a, uint32_t stamp_field, uint32_t epoch_field,
-                           struct assent_bytes clock, struct assent_bytes node, unsigned flags)
+                           struct assent_bytes node, unsigned flags)
 {
     struct domain d;
     struct counters s;
     bool behind = false;
-    domain_load(&d, a->txn, clock);
+    load_domain(a, &d);
     if (!counters_read(&s, codec_at(a->command->args, stamp_field)))
         return twice(a);
     if (a->level >= LEVEL_RELEASE_0_6 && !arg_present(a->command, epoch_field) &&
@@ -229,20 +236,19 @@ static int call_with_stamp(struct apply *a, uint32_t stamp_field, uint32_t epoch
 int vector_tick(struct apply *a)
 {
     struct domain d;
-    domain_load(&d, a->txn, read_clock_name(a, VECTOR_TICK_CLOCK));
+    load_domain(a, &d);
     return call_run(a, &d, arg_bytes(a->command, VECTOR_TICK_NODE), NULL, CALL_TICK | CALL_MAY_JOIN);
 }
 
 int vector_sync(struct apply *a)
 {
-    return call_with_stamp(a, VECTOR_SYNC_RECEIVED, VECTOR_SYNC_EPOCH, read_clock_name(a, VECTOR_SYNC_CLOCK),
+    return call_with_stamp(a, VECTOR_SYNC_RECEIVED, VECTOR_SYNC_EPOCH,
                            arg_bytes(a->command, VECTOR_SYNC_NODE), CALL_TICK | CALL_MAY_JOIN);
 }
 
 int vector_observe(struct apply *a)
 {
     return call_with_stamp(a, VECTOR_OBSERVE_SEEN, VECTOR_OBSERVE_EPOCH,
-                           read_clock_name(a, VECTOR_OBSERVE_CLOCK),
                            arg_bytes(a->command, VECTOR_OBSERVE_NODE), 0);
 }
 
@@ -250,7 +256,7 @@ int vector_observe(struct apply *a)
 int vector_join(struct apply *a)
 {
     struct domain d;
-    domain_load(&d, a->txn, read_clock_name(a, VECTOR_JOIN_CLOCK));
+    load_domain(a, &d);
     return call_run(a, &d, arg_bytes(a->command, VECTOR_JOIN_NODE), NULL, CALL_MAY_JOIN | CALL_JOIN);
 }
 
@@ -258,7 +264,7 @@ static int retire_reply(struct apply *a, const struct domain *d, struct assent_b
                         uint32_t waiting)
 {
     codec_map(a->out, 6);
-    codec_pair_text(a->out, "clock", d->clock);
+    codec_pair_text(a->out, "clock", scoped_name(d->clock, NULL));
     codec_pair_text(a->out, "node", node);
     codec_pair_uint(a->out, "epoch", d->epoch);
     codec_pair_uint(a->out, "final", final);
@@ -272,7 +278,7 @@ int vector_retire(struct apply *a)
 {
     struct domain d;
     struct assent_bytes node = arg_bytes(a->command, VECTOR_RETIRE_NODE);
-    domain_load(&d, a->txn, read_clock_name(a, VECTOR_RETIRE_CLOCK));
+    load_domain(a, &d);
     int32_t place = domain_find(&d, node);
     if (place < 0) {
         uint64_t epoch, final;
@@ -356,9 +362,9 @@ int query_vector(struct apply *a)
     struct domain_counts counts;
     struct counters s;
     struct assent_bytes node = arg_bytes(a->command, QUERY_VECTOR_NODE);
-    domain_load(&d, a->txn, read_clock_name(a, QUERY_VECTOR_CLOCK));
+    load_domain(a, &d);
     if (!d.exists)
-        return unknown_clock(a, d.clock);
+        return unknown_clock(a, scoped_name(d.clock, NULL));
     int rc = counts_for(a, &d, node, &counts);
     if (rc != ASSENT_OK)
         return rc;
@@ -367,7 +373,7 @@ int query_vector(struct apply *a)
     struct waiting waiting;
     find_waiting(a, &d, &waiting);
     codec_map(a->out, 5);
-    codec_pair_text(a->out, "clock", d.clock);
+    codec_pair_text(a->out, "clock", scoped_name(d.clock, NULL));
     codec_pair_uint(a->out, "epoch", d.epoch);
     codec_pair_uint(a->out, "oldestEpoch", d.oldest);
     counters_write(a->out, "vector", stamp_of_counts(&s, &d, &counts));
@@ -439,9 +445,9 @@ int query_vector_compare(struct apply *a)
         return twice(a);
     if (!arg_present(c, QUERY_VECTOR_COMPARE_CLOCK))
         return compare_plain(a, &left, &right);
-    domain_load(&d, a->txn, arg_bytes(c, QUERY_VECTOR_COMPARE_CLOCK));
+    load_domain(a, &d);
     if (!d.exists)
-        return unknown_clock(a, d.clock);
+        return unknown_clock(a, scoped_name(d.clock, NULL));
     if (d.epoch > 0 && !arg_present(c, QUERY_VECTOR_COMPARE_EPOCH_A))
         return refuse_without_epoch(a, "epochA");
     uint64_t right_epoch = d.epoch;

@@ -3,11 +3,18 @@
 #include "statemachine/clocks/advance.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/object.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/store/row.h"
 
 /* A history page stops here: what a frame holds, less room for its frame. */
 #define PAGE_BYTES_MAX (4 * 1024 * 1024)
+
+static void load_object(struct apply *a, struct object *o)
+{
+    struct store_key k;
+    object_load(o, a->txn, scope_resolve_request(a, STORE_VERSIONS, &k));
+}
 
 static int version_read(struct apply *a, uint32_t field, struct counters *v)
 {
@@ -36,6 +43,16 @@ static void write_dot(struct codec_writer *out, struct dot dot)
     codec_uint(out, dot.counter);
 }
 
+/* The node conceals values from a viewer of the namespace.  Those of a shared object also need the role client
+ * for all namespaces, which the caller of a command has. */
+static struct assent_bytes show_value(const struct apply *a, const struct object *o, uint64_t position)
+{
+    const struct assent_bytes value = object_value(o, a->txn, position);
+    const bool is_query = a->position == 0;
+    const bool conceals = is_query && a->reader < ROLE_CLIENT && scope_is_shared(o->name);
+    return conceals && value.size > 0 ? bytes_of("\"***\"") : value;
+}
+
 static void write_record(struct apply *a, const struct object *o, uint64_t position, uint32_t more)
 {
     struct record r;
@@ -43,7 +60,7 @@ static void write_record(struct apply *a, const struct object *o, uint64_t posit
     codec_map(a->out, 5 + more);
     write_dot(a->out, r.dot);
     counters_write(a->out, "past", &r.past);
-    codec_pair_json(a->out, "value", object_value(o, a->txn, position));
+    codec_pair_json(a->out, "value", show_value(a, o, position));
     wall_pair(a->wall, a->out, "timeUs", r.time_us);
     codec_pair_uint(a->out, "position", position);
 }
@@ -60,9 +77,9 @@ static void write_siblings(struct apply *a, const struct object *o)
  * reply that carries it carries every sibling the caller did not write itself. */
 static int reply_write(struct apply *a, const struct object *o, struct dot dot, const char *order)
 {
-    bool alone = o->siblings_n == 1 && o->siblings[0].position == a->position;
+    bool alone = o->siblings_n == 1 && o->siblings[0].position == o->written;
     codec_map(a->out, 4u + (order != NULL ? 1u : 0u) + (alone ? 0u : 1u));
-    codec_pair_text(a->out, "object", o->name);
+    codec_pair_text(a->out, "object", scoped_name(o->name, NULL));
     write_dot(a->out, dot);
     if (order != NULL)
         codec_pair_cstr(a->out, "order", order);
@@ -76,7 +93,7 @@ static int reply_write(struct apply *a, const struct object *o, struct dot dot, 
 static int reply_object(struct apply *a, const struct object *o)
 {
     codec_map(a->out, 6);
-    codec_pair_text(a->out, "object", o->name);
+    codec_pair_text(a->out, "object", scoped_name(o->name, NULL));
     counters_write(a->out, "version", &o->seen);
     codec_pair_bool(a->out, "conflict", o->siblings_n > 1);
     codec_pair_cstr(a->out, "resolution", object_resolution_name(o->resolution));
@@ -131,7 +148,7 @@ int version_increment(struct apply *a)
     struct counters context;
     struct record last;
     struct assent_bytes node = arg_bytes(a->command, VERSION_INCREMENT_NODE);
-    object_load(&o, a->txn, read_clock_name(a, VERSION_INCREMENT_OBJECT));
+    load_object(a, &o);
     if (arg_present(a->command, VERSION_INCREMENT_CONTEXT)) {
         int rc = version_read(a, VERSION_INCREMENT_CONTEXT, &context);
         if (rc != ASSENT_OK)
@@ -157,7 +174,7 @@ int version_resolve(struct apply *a)
     struct object o;
     struct counters context;
     bool all = !arg_present(a->command, VERSION_RESOLVE_CONTEXT);
-    object_load(&o, a->txn, read_clock_name(a, VERSION_RESOLVE_OBJECT));
+    load_object(a, &o);
     if (o.siblings_n == 0)
         return refuse(a, ASSENT_NOT_FOUND, "the object has no value to resolve");
     if (all && a->level >= LEVEL_RELEASE_0_6 &&
@@ -223,7 +240,7 @@ int version_merge(struct apply *a)
     struct object o;
     struct counters past;
     struct dot dot;
-    object_load(&o, a->txn, read_clock_name(a, VERSION_MERGE_OBJECT));
+    load_object(a, &o);
     int rc = version_read(a, VERSION_MERGE_VERSION, &past);
     if (rc == ASSENT_OK)
         rc = merge_dot(a, &past, &dot);
@@ -241,7 +258,7 @@ int version_declare(struct apply *a)
 {
     struct object o;
     const struct command *c = a->command;
-    object_load(&o, a->txn, read_clock_name(a, VERSION_DECLARE_OBJECT));
+    load_object(a, &o);
     if (arg_present(c, VERSION_DECLARE_RESOLUTION)) {
         int resolution = object_resolution_by_name(arg_bytes(c, VERSION_DECLARE_RESOLUTION));
         if (resolution < 0)
@@ -257,16 +274,16 @@ int version_declare(struct apply *a)
 
 /* ---- queries ---- */
 
-static int object_find(struct apply *a, uint32_t field, struct object *o)
+static int object_find(struct apply *a, struct object *o)
 {
-    object_load(o, a->txn, read_clock_name(a, field));
+    load_object(a, o);
     return o->exists ? ASSENT_OK : refuse(a, ASSENT_NOT_FOUND, "no such object");
 }
 
 int query_version(struct apply *a)
 {
     struct object o;
-    int rc = object_find(a, QUERY_VERSION_OBJECT, &o);
+    int rc = object_find(a, &o);
     return rc == ASSENT_OK ? reply_object(a, &o) : rc;
 }
 
@@ -324,7 +341,7 @@ int query_version_history(struct apply *a)
 {
     struct object o;
     uint64_t positions[ASSENT_PAGE_ROWS_MAX];
-    int rc = object_find(a, QUERY_VERSION_HISTORY_OBJECT, &o);
+    int rc = object_find(a, &o);
     if (rc != ASSENT_OK)
         return rc;
     uint64_t limit = arg_uint(a->command, QUERY_VERSION_HISTORY_LIMIT, 100);
@@ -338,7 +355,7 @@ int query_version_history(struct apply *a)
         bytes += object_value(&o, a->txn, position).size + r.past.n * (size_t)ASSENT_NAME_BYTES_MAX;
     }
     codec_map(a->out, 4);
-    codec_pair_text(a->out, "object", o.name);
+    codec_pair_text(a->out, "object", scoped_name(o.name, NULL));
     codec_pair_uint(a->out, "recorded", o.recorded);
     codec_pair_bool(a->out, "truncated", rows < n);
     codec_cstr(a->out, "history");

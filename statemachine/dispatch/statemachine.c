@@ -15,6 +15,7 @@
 #include "statemachine/admin/hooks.h"
 #include "statemachine/admin/quota_check.h"
 #include "statemachine/clocks/advance.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/move/gate.h"
 #include "statemachine/move/restored.h"
 #include "statemachine/repeat.h"
@@ -232,7 +233,9 @@ static void undecodable(const struct sm_command *c, const char *why)
 /* What refuses a command until a move ends or an operator acts. */
 static int check_holds(struct apply *a)
 {
-    const int code = move_check_command(a);
+    int code = move_check_command(a);
+    if (code == ASSENT_OK)
+        code = scope_check_command(a);
     return code == ASSENT_OK ? advance_check_hold(a) : code;
 }
 
@@ -514,6 +517,8 @@ struct assent_bytes sm_query_with_lookup(struct sm *sm, struct assent_bytes quer
     size_t data = codec_written(&sm->answer).size;
     const uint32_t mark = store_mark_values(a.txn);
     code = move_check_query(&a);
+    if (code == ASSENT_OK)
+        code = scope_check_query(&a);
     if (code == ASSENT_OK)
         code = queries[command.type](&a);
     store_release_values(a.txn, mark);

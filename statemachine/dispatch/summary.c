@@ -62,12 +62,21 @@ static void add_name(struct sm_names *names, struct assent_bytes name, const cha
                  (const char *)name.base, suffix);
 }
 
-static void add_sequence(struct sm_summary *out, struct assent_bytes name, struct assent_bytes value)
+/* One of a named namespace is listed as "shop/invoices". */
+static void add_sequence(struct sm_summary *out, struct assent_bytes stored, struct assent_bytes value)
 {
     char last[32] = "";
+    struct store_key name = {.size = 0};
+    struct assent_bytes ns;
+    const struct assent_bytes own = scoped_name(stored, &ns);
+    if (ns.size > 0) {
+        key_tail(&name, ns);
+        key_u8(&name, '/');
+    }
+    key_tail(&name, own);
     if (value.size == sizeof(uint64_t))
         snprintf(last, sizeof last, "=%llu", (unsigned long long)row_take_u64(&value));
-    add_name(&out->sequences, name, last);
+    add_name(&out->sequences, key_bytes(&name), last);
 }
 
 static bool is_sample_character(uint8_t c)

@@ -3,14 +3,13 @@
 #include <stdlib.h>
 
 #include "statemachine/move.h"
+#include "statemachine/move/counter_check.h"
 #include "statemachine/move/page.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/business/business.h"
 #include "statemachine/transactions/message/topic.h"
 #include "statemachine/transactions/nest.h"
 
-/* No sum of two times overflows. */
-#define TIME_MAX (UINT64_C(1) << 61)
 /* The largest row is a stored response. */
 #define ROW_BYTES_MAX (2 * (uint64_t)ASSENT_FRAME_BYTES_MAX)
 /* A response begins with its digest and its time. */
@@ -37,7 +36,7 @@ static void require_xid(struct assent_bytes xid, struct assent_bytes ns)
 
 static void require_time(int64_t time_us)
 {
-    row_require((uint64_t)time_us <= TIME_MAX);
+    row_require((uint64_t)time_us <= PAGE_TIME_MAX);
 }
 
 /* Returns their number. */
@@ -211,6 +210,8 @@ static void check_layout(const void *data)
     } else if (r->kind == RECORD_END) {
         const uint64_t token = row_take_u64(&value);
         row_require(token <= COUNTER_MAX && value.size % (2 * sizeof(uint64_t)) == 0);
+    } else if (r->kind >= RECORD_SEQUENCE) {
+        counter_check_record(r->kind, r->ns, r->key, value);
     } else {
         check_listed_row(r);
     }
@@ -234,7 +235,7 @@ static bool is_sound_row(enum record_kind kind, struct assent_bytes ns, struct a
 }
 
 /* `joined` holds the fragments so far.  NULL: they are unknown. */
-static bool is_sound_record(const struct codec_node *record, struct assent_bytes ns,
+static bool is_sound_record(const struct codec_node *record, struct assent_bytes ns, uint64_t level,
                             struct codec_writer *joined)
 {
     static const enum codec_kind kinds[] = {CODEC_UINT, CODEC_BIN, CODEC_BIN, CODEC_UINT, CODEC_UINT};
@@ -247,7 +248,7 @@ static bool is_sound_record(const struct codec_node *record, struct assent_bytes
     const uint64_t kind = codec_as_uint(codec_at(record, RECORD_KIND));
     const struct assent_bytes key = codec_as_bytes(codec_at(record, RECORD_KEY));
     const struct assent_bytes value = codec_as_bytes(codec_at(record, RECORD_VALUE));
-    if (kind == 0 || kind >= RECORD_KIND_NR)
+    if (kind == 0 || kind >= (level >= LEVEL_NAMESPACE_CLOCKS ? RECORD_KIND_NR : RECORD_SEQUENCE))
         return false;
     if (size == RECORD_VALUE + 1)
         return is_sound_row((enum record_kind)kind, ns, key, value);
@@ -280,6 +281,7 @@ bool page_is_sound(const struct codec_node *page, struct assent_bytes ns, uint64
                    const struct assent_bytes *fragments)
 {
     const struct codec_node *records = codec_at(page, PAGE_RECORDS);
+    const uint64_t level = codec_as_uint(codec_at(page, PAGE_LEVEL));
     struct page_cursor cursor;
     struct codec_writer joined;
     bool is_sound = page_read_cursor(codec_as_bytes(codec_at(page, PAGE_TO)), ns, id, &cursor);
@@ -287,7 +289,7 @@ bool page_is_sound(const struct codec_node *page, struct assent_bytes ns, uint64
     if (fragments != NULL)
         codec_raw(&joined, *fragments);
     for (uint32_t i = 0; is_sound && i < codec_size(records); i++)
-        is_sound = is_sound_record(codec_at(records, i), ns, fragments != NULL ? &joined : NULL);
+        is_sound = is_sound_record(codec_at(records, i), ns, level, fragments != NULL ? &joined : NULL);
     codec_writer_close(&joined);
     return is_sound;
 }

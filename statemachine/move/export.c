@@ -1,13 +1,15 @@
 /* Reads a leaving namespace page by page, without changing the state.
  *
  * While the source serves, the export scans the finished transactions, and then follows the stored
- * responses and the log of changes, which are both in the order of time.  What can change in other ways is
- * small, and is read once the namespace is sealed. */
+ * responses and the log of changes, which are both in the order of time.  What can change in other ways,
+ * clocks included, is read once the namespace is sealed. */
 #include <sys/param.h>
 
+#include "statemachine/clocks/scope.h"
 #include "statemachine/move/page.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/archive_queue.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/txn.h"
@@ -21,6 +23,7 @@ static_assert((MOVE_EXPORT_BYTES_MAX + FRAGMENT_BYTES + (64u << 10)) / 3 * 4 < M
               "the largest page fits its field");
 
 enum { PART_REMOVAL, PART_TXN_ROWS, PART_BRANCH_ROWS, PART_HEAD };
+enum { CLOCK_PART_MEMBERS, CLOCK_PART_HISTORY, CLOCK_PART_HEAD, CLOCK_PART_MARGIN, CLOCK_PART_NR };
 
 struct exporter {
     struct apply *a;
@@ -29,6 +32,7 @@ struct exporter {
     struct page_cursor at;
     struct codec_writer records, value;
     uint64_t bytes_max;
+    uint64_t margin; /* that the namespace's own counters skip at the target */
     uint32_t count, visits;
     bool caught_up; /* with a namespace that is not sealed yet */
 };
@@ -228,26 +232,89 @@ static uint64_t find_holder(const struct exporter *e, enum store_table table, st
     return names_load_identity(e->a->txn);
 }
 
-/* Nobody knows which of them the namespace has used, so the target must refuse all. */
-static bool export_names(struct exporter *e, enum store_table table)
+/* Nobody knows which shared ones the namespace has used, so the target must refuse all. */
+static bool export_shared_name(struct exporter *e, enum store_table table, struct assent_bytes name)
+{
+    struct store_key k, holder = {.size = 0};
+    struct assent_bytes row;
+    key_u64(&holder, find_holder(e, table, name));
+    return store_get(e->a->txn, STORE_AUDIT, move_make_elsewhere_key(&k, e->ns, table, name), &row) ||
+           write_record(e, RECORD_ELSEWHERE, key_bytes(&k), key_bytes(&holder));
+}
+
+/* One of its parts, in the order of the CLOCK_PART constants.  A part may be empty. */
+static bool export_clock_part(struct exporter *e, enum store_table table, struct assent_bytes stored)
+{
+    static const enum record_kind heads[] = {[STORE_SEQUENCES] = RECORD_SEQUENCE,
+                                             [STORE_LAMPORT] = RECORD_LAMPORT,
+                                             [STORE_VECTORS] = RECORD_VECTOR,
+                                             [STORE_VERSIONS] = RECORD_VERSION};
+    struct store_key head, prefix = {.size = 0}, advance = {.size = 0}, *last = &e->at.row;
+    struct assent_bytes row;
+    (void)scope_make_head_key(&head, table, stored);
+    key_text(&prefix, stored);
+    switch (e->at.part) {
+    case CLOCK_PART_MEMBERS:
+        if (table == STORE_VECTORS && last->size == 0)
+            *last = head; /* which precedes them */
+        return table != STORE_VECTORS || export_rows(e, table, key_bytes(&prefix), RECORD_VECTOR, last);
+    case CLOCK_PART_HISTORY:
+        if (table == STORE_VECTORS)
+            return export_rows(e, STORE_VECTOR_EPOCHS, key_bytes(&prefix), RECORD_VECTOR_EPOCH, last);
+        return table != STORE_VERSIONS ||
+               export_rows(e, STORE_VERSION_HISTORY, key_bytes(&prefix), RECORD_VERSION_HISTORY, last);
+    case CLOCK_PART_HEAD:
+        return !store_get(e->a->txn, table, key_bytes(&head), &row) ||
+               write_record(e, heads[table], key_bytes(&head), row);
+    default: /* the counters of an object skip the target's margin when they are next used */
+        key_u8(&advance, (uint8_t)table);
+        key_u64(&advance, e->margin);
+        return e->margin == 0 || table == STORE_VERSIONS ||
+               write_record(e, RECORD_ADVANCE, stored, key_bytes(&advance));
+    }
+}
+
+static bool export_own_clock(struct exporter *e, enum store_table table, struct assent_bytes stored)
+{
+    for (; e->at.part < CLOCK_PART_NR; e->at.part++)
+        if (!export_clock_part(e, table, stored))
+            return false;
+    e->at.part = 0;
+    return true;
+}
+
+/* The target's Lamport clocks can simply be raised, so it also gets the shared ones and that of events. */
+static bool export_foreign_clock(struct exporter *e, enum store_table table, struct assent_bytes stored,
+                                 struct assent_bytes row)
+{
+    struct store_key k;
+    if (table != STORE_LAMPORT)
+        return !scope_is_shared(stored) || export_shared_name(e, table, stored);
+    return (!scope_is_shared(stored) && !bytes_equal(stored, lamport_name_default(e->a, &k))) ||
+           write_record(e, RECORD_LAMPORT, stored, row);
+}
+
+static bool export_clocks(struct exporter *e, enum store_table table)
 {
     struct store_cursor cursor;
-    struct assent_bytes key, row;
+    struct assent_bytes key, row, ns;
     bool done = false;
     store_cursor_open(&cursor, e->a->txn, table);
     while (count_visit(e)) {
-        struct store_key from = e->at.key, name, k, holder = {.size = 0};
+        struct store_key from = e->at.key;
         key_u8(&from, 1); /* above the rows of this name, below every longer one */
-        done = !store_cursor_seek(&cursor, key_bytes(&from), &key, NULL);
+        done = !store_cursor_seek(&cursor, key_bytes(&from), &key, &row);
         if (done)
             break;
-        set_key(&name, bytes_take_to(&key, 0));
-        key_u64(&holder, find_holder(e, table, key_bytes(&name)));
-        if (!store_get(e->a->txn, STORE_AUDIT, move_make_elsewhere_key(&k, e->ns, table, key_bytes(&name)),
-                       &row) &&
-            !write_record(e, RECORD_ELSEWHERE, key_bytes(&k), key_bytes(&holder)))
+        const struct assent_bytes stored = bytes_take_to(&key, 0);
+        (void)scoped_name(stored, &ns);
+        const bool is_shared = scope_is_shared(stored), is_own = !is_shared && bytes_equal(ns, e->ns);
+        if (!(is_own ? export_own_clock(e, table, stored) : export_foreign_clock(e, table, stored, row)))
             break;
-        e->at.key = name;
+        if (is_shared || is_own || (table == STORE_LAMPORT && ns.size == 0))
+            set_key(&e->at.key, stored);
+        else /* no text has this byte, so the search passes that whole namespace */
+            (void)scope_make_name(&e->at.key, ns, bytes_of("\xff"));
     }
     store_cursor_close(&cursor);
     return done;
@@ -301,13 +368,13 @@ static bool export_stage(struct exporter *e)
     case STAGE_STATISTICS:
         return export_rows(e, STORE_STATISTICS, key_bytes(&prefix), RECORD_STATISTICS, &e->at.key);
     case STAGE_LAMPORT:
-        return export_rows(e, STORE_LAMPORT, bytes_of(""), RECORD_LAMPORT, &e->at.key);
+        return export_clocks(e, STORE_LAMPORT);
     case STAGE_SEQUENCES:
-        return export_names(e, STORE_SEQUENCES);
+        return export_clocks(e, STORE_SEQUENCES);
     case STAGE_VECTORS:
-        return export_names(e, STORE_VECTORS);
+        return export_clocks(e, STORE_VECTORS);
     case STAGE_VERSIONS:
-        return export_names(e, STORE_VERSIONS);
+        return export_clocks(e, STORE_VERSIONS);
     case STAGE_ELSEWHERE:
         return export_rows(e, STORE_AUDIT, move_make_prefix(&prefix, MOVE_KEY_ELSEWHERE, e->ns),
                            RECORD_ELSEWHERE, &e->at.key);
@@ -346,6 +413,7 @@ int query_move_export(struct apply *a)
     if (!page_read_cursor(after, e.ns, e.move.id, &e.at) ||
         (e.at.stage > STAGE_CHANGES && e.move.status != MOVE_SEALED))
         return refuse(a, ASSENT_INVALID, "after: the cursor that the target has for this move");
+    e.margin = move_load_margin(a->txn, e.ns);
     codec_writer_init(&e.records);
     codec_writer_init(&e.value);
     for (; e.at.stage < STAGE_NR && export_stage(&e); e.at.stage++)

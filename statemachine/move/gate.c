@@ -6,6 +6,7 @@
 
 #include "common/codec/commands/all.h"
 #include "statemachine/admin/quota_check.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/move.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/sm_private.h"
@@ -15,22 +16,13 @@
 /* What a message has space for. */
 #define SHOWN_ENDPOINTS_BYTES 140
 
-/* The table of the sequence or clock that the first field names; STORE_META: the request uses none.  Events
- * are stamped by a Lamport clock. */
-static const uint8_t command_tables[COMMAND_NR] = {
-    [COMMAND_SEQUENCE_NEXT] = STORE_SEQUENCES,    [COMMAND_LAMPORT_TICK] = STORE_LAMPORT,
-    [COMMAND_LAMPORT_SYNC] = STORE_LAMPORT,       [COMMAND_TIMESTAMP_EVENT] = STORE_LAMPORT,
-    [COMMAND_TIMESTAMP_SYNC] = STORE_LAMPORT,     [COMMAND_VECTOR_TICK] = STORE_VECTORS,
-    [COMMAND_VECTOR_SYNC] = STORE_VECTORS,        [COMMAND_VECTOR_JOIN] = STORE_VECTORS,
-    [COMMAND_VECTOR_RETIRE] = STORE_VECTORS,      [COMMAND_VECTOR_OBSERVE] = STORE_VECTORS,
-    [COMMAND_VERSION_INCREMENT] = STORE_VERSIONS, [COMMAND_VERSION_MERGE] = STORE_VERSIONS,
-    [COMMAND_VERSION_DECLARE] = STORE_VERSIONS,   [COMMAND_VERSION_RESOLVE] = STORE_VERSIONS,
-};
-static const uint8_t query_tables[QUERY_NR] = {
-    [QUERY_SEQUENCE] = STORE_SEQUENCES,       [QUERY_LAMPORT] = STORE_LAMPORT,
-    [QUERY_VECTOR] = STORE_VECTORS,           [QUERY_VERSION] = STORE_VERSIONS,
-    [QUERY_VERSION_HISTORY] = STORE_VERSIONS,
-};
+/* The table of the sequence or clock that a command uses; STORE_META: none.  Events are stamped by a Lamport
+ * clock. */
+static enum store_table find_counter_table(const struct command *c)
+{
+    const bool is_event = c->type == COMMAND_TIMESTAMP_EVENT || c->type == COMMAND_TIMESTAMP_SYNC;
+    return is_event ? STORE_LAMPORT : scope_find_command_table(c);
+}
 
 /* As many complete endpoints as fit. */
 static int measure_shown_endpoints(const char *endpoints)
@@ -63,6 +55,8 @@ static int check_counter(struct apply *a, enum store_table table, bool has_moved
     struct assent_bytes row;
     struct store_key k;
     struct move m;
+    if (scope_has_own(a->txn, table, a->command->session.ns, name))
+        return ASSENT_OK;
     if (table == STORE_SEQUENCES && move_find_sequence_owner(a->txn, name, &k) &&
         move_load(a->txn, key_bytes(&k), a->now_us, &m) && !move_is_served(&m))
         return refuse(a, ASSENT_CONFLICT,
@@ -111,10 +105,13 @@ static bool is_command_exempt(const struct apply *a)
     case COMMAND_BUSINESS_PAUSE:
     case COMMAND_BUSINESS_RESUME:
         return move_load(a->txn, c->session.ns, a->now_us, &m) && m.status == MOVE_ARRIVING;
+    case COMMAND_INVENTORY_REMOVE: /* also of the copies that a namespace has left, but not during a transfer */
+        (void)move_load(a->txn, c->session.ns, a->now_us, &m);
+        return a->level < LEVEL_NAMESPACE_CLOCKS || m.status == MOVE_MOVED;
     default:
         return command_schema(c->type)->internal ||
                (command_schema(c->type)->needs.reach != REACH_NAMESPACE &&
-                command_tables[c->type] == STORE_META);
+                find_counter_table(c) == STORE_META);
     }
 }
 
@@ -124,10 +121,13 @@ static bool is_query_exempt(const struct apply *a)
     const struct command *c = a->command;
     switch (c->type) {
     case QUERY_AUDIT:
+    case QUERY_INVENTORY:
     case QUERY_MOVE:
     case QUERY_PAUSES:
     case QUERY_QUOTA:
         return true;
+    case QUERY_VECTOR_COMPARE:
+        return !arg_present(c, QUERY_VECTOR_COMPARE_CLOCK);
     case QUERY_TXN_COUNTS:
         return arg_bool(c, QUERY_TXN_COUNTS_ALL, false);
     case QUERY_TXN:
@@ -139,13 +139,13 @@ static bool is_query_exempt(const struct apply *a)
     case QUERY_TXN_LIST:
         return arg_bool(c, QUERY_TXN_LIST_ARCHIVE, false) || txn_count_flagged(a->txn, c->session.ns) > 0;
     default:
-        return query_schema(c->type)->needs.reach != REACH_NAMESPACE && query_tables[c->type] == STORE_META;
+        return query_schema(c->type)->needs.reach != REACH_NAMESPACE;
     }
 }
 
 static bool uses_counter(const struct apply *a)
 {
-    return command_tables[a->command->type] != STORE_META;
+    return find_counter_table(a->command) != STORE_META;
 }
 
 /* Operators prepare a held namespace, and the search for the branches of the lost cluster goes on. */
@@ -166,7 +166,7 @@ int move_check_command(struct apply *a)
 {
     int code = ASSENT_OK;
     if (a->sm->has_moves && !is_command_exempt(a))
-        code = check_request(a, (enum store_table)command_tables[a->command->type], true);
+        code = check_request(a, find_counter_table(a->command), true);
     return code == ASSENT_OK && a->sm->has_hold && is_from_client(a) ? check_hold(a) : code;
 }
 
@@ -174,7 +174,7 @@ int move_check_query(struct apply *a)
 {
     int code = ASSENT_OK;
     if (a->sm->has_moves && !is_query_exempt(a))
-        code = check_request(a, (enum store_table)query_tables[a->command->type], false);
+        code = check_request(a, scope_find_query_table(a->command), false);
     return code == ASSENT_OK && a->sm->has_hold && a->command->type == QUERY_TXN_STATUS ? check_hold(a)
                                                                                         : code;
 }

@@ -2,7 +2,11 @@
  * event, count in no statistics and stay out of the archive: the source has done all that. */
 #include <stdlib.h>
 
+#include "statemachine/clocks/advance.h"
+#include "statemachine/clocks/scope.h"
+#include "statemachine/move/counter_check.h"
 #include "statemachine/move/page.h"
+#include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
@@ -89,6 +93,51 @@ static void raise_lamport(struct store_txn *store, struct assent_bytes name, str
         usage_put(store, STORE_LAMPORT, name, value);
 }
 
+/* The source's clock of events raises this cluster's, whichever of the two is shared. */
+static void import_lamport(struct apply *a, struct assent_bytes name, struct assent_bytes value)
+{
+    struct assent_bytes ns;
+    struct store_key k;
+    const bool stamps_events = a->level >= LEVEL_NAMESPACE_CLOCKS &&
+                               bytes_equal(scoped_name(name, &ns), bytes_of(CLOCK_DEFAULT_NAME)) &&
+                               ns.size == 0;
+    if (!stamps_events || scope_is_shared(name))
+        raise_lamport(a->txn, name, value);
+    if (stamps_events)
+        raise_lamport(a->txn, lamport_name_default(a, &k), value);
+}
+
+/* Until the head has come, and fits the other rows, the name is refused like one that has stayed at the source.
+ * Nothing reads those rows meanwhile, and none is added afterwards. */
+static void import_clock_row(struct apply *a, const struct move *m, enum store_table heads,
+                             enum store_table table, struct assent_bytes key, struct assent_bytes value)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    const struct assent_bytes stored = bytes_take_to(&(struct assent_bytes){key.base, key.size}, 0);
+    struct store_key head, elsewhere, holder = {.size = 0};
+    struct assent_bytes row;
+    if (scope_has_own(a->txn, heads, ns, scoped_name(stored, NULL)))
+        return;
+    (void)move_make_elsewhere_key(&elsewhere, ns, heads, scoped_name(stored, NULL));
+    usage_put(a->txn, table, key, value);
+    if (table == heads && bytes_equal(key, scope_make_head_key(&head, heads, stored))) {
+        if (counter_check_rows(a->txn, heads, stored)) {
+            (void)store_del(a->txn, STORE_AUDIT, key_bytes(&elsewhere));
+            return;
+        }
+        (void)usage_del(a->txn, table, key);
+    }
+    key_u64(&holder, m->peer);
+    if (!store_get(a->txn, STORE_AUDIT, key_bytes(&elsewhere), &row))
+        store_put(a->txn, STORE_AUDIT, key_bytes(&elsewhere), key_bytes(&holder));
+}
+
+static void import_margin(struct apply *a, struct assent_bytes stored, struct assent_bytes value)
+{
+    const enum store_table table = (enum store_table)row_take_u8(&value);
+    advance_arrived_counter(a, table, stored, row_take_u64(&value));
+}
+
 static void finish_import(struct apply *a, struct move *m, struct assent_bytes value)
 {
     m->token = row_take_u64(&value);
@@ -107,7 +156,9 @@ static void store_record(struct apply *a, struct move *m, enum record_kind kind,
     static const enum store_table tables[RECORD_KIND_NR] = {
         [RECORD_TXN_ROW] = STORE_TXNS,          [RECORD_BRANCH_ROW] = STORE_BRANCHES,
         [RECORD_BUSINESS] = STORE_BUSINESS,     [RECORD_TOPIC] = STORE_TOPICS,
-        [RECORD_STATISTICS] = STORE_STATISTICS,
+        [RECORD_STATISTICS] = STORE_STATISTICS, [RECORD_SEQUENCE] = STORE_SEQUENCES,
+        [RECORD_VECTOR] = STORE_VECTORS,        [RECORD_VECTOR_EPOCH] = STORE_VECTOR_EPOCHS,
+        [RECORD_VERSION] = STORE_VERSIONS,      [RECORD_VERSION_HISTORY] = STORE_VERSION_HISTORY,
     };
     if (a->level >= LEVEL_FORGOTTEN && follows_head(a->txn, kind, key))
         return;
@@ -116,7 +167,13 @@ static void store_record(struct apply *a, struct move *m, enum record_kind kind,
     else if (kind == RECORD_RESPONSE)
         session_import_key(a, key, value);
     else if (kind == RECORD_LAMPORT)
-        raise_lamport(a->txn, key, value);
+        import_lamport(a, key, value);
+    else if (kind == RECORD_VECTOR || kind == RECORD_VECTOR_EPOCH)
+        import_clock_row(a, m, STORE_VECTORS, tables[kind], key, value);
+    else if (kind == RECORD_VERSION || kind == RECORD_VERSION_HISTORY)
+        import_clock_row(a, m, STORE_VERSIONS, tables[kind], key, value);
+    else if (kind == RECORD_ADVANCE)
+        import_margin(a, key, value);
     else if (kind == RECORD_END)
         finish_import(a, m, value);
     else if (kind != RECORD_ELSEWHERE)

@@ -6,6 +6,7 @@
 #include <zstd.h>
 #include <zstd_errors.h>
 
+#include "statemachine/clocks/object.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/message/topic.h"
@@ -149,6 +150,8 @@ static size_t find_next_time(enum record_kind kind, struct assent_bytes key, str
         return topic_find_next_time(value, after);
     if (after == 0 && kind == RECORD_RESPONSE)
         return SESSION_KEY_TIME_AT;
+    if (after == 0 && kind == RECORD_VERSION_HISTORY)
+        return key.base[key.size - 1] == 0 ? OBJECT_RECORD_TIME_AT : 0;
     if (after > 0 || kind != RECORD_BRANCH_ROW || !key_take_text(&key, &xid))
         return 0;
     const uint8_t row = row_take_u8(&key);

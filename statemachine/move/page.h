@@ -15,6 +15,8 @@
 #include "statemachine/move/steps.h"
 
 #define PAGE_FORMAT 1
+/* No sum of two times overflows. */
+#define PAGE_TIME_MAX (UINT64_C(1) << 61)
 
 enum { PAGE_FORMAT_AT, PAGE_LEVEL, PAGE_FROM, PAGE_TO, PAGE_RECORDS };
 enum { RECORD_KIND, RECORD_KEY, RECORD_VALUE, RECORD_OFFSET, RECORD_TOTAL };
@@ -31,6 +33,13 @@ enum record_kind {
     RECORD_LAMPORT,
     RECORD_ELSEWHERE,
     RECORD_END, /* value: the source's largest token, then `former` of struct move */
+    /* From LEVEL_NAMESPACE_CLOCKS on: the namespace's own (clocks/scope.h).  The head is the last row of each. */
+    RECORD_SEQUENCE,
+    RECORD_VECTOR,
+    RECORD_VECTOR_EPOCH,
+    RECORD_VERSION,
+    RECORD_VERSION_HISTORY,
+    RECORD_ADVANCE, /* key: a stored name; value: its table, and the margin that it skips */
     RECORD_KIND_NR
 };
 
@@ -39,7 +48,7 @@ struct page_cursor {
     struct store_key key;    /* the last one that the stage has read */
     struct store_key change; /* the last one of the log of changes */
     uint64_t response_us;    /* the time of the last stored response */
-    /* The transaction whose rows are being exported; empty: none. */
+    /* The transaction whose rows are being exported; empty: none.  Clocks use `row` and `part` too. */
     struct store_key xid, row;
     uint64_t part, head_hash;
     /* The row whose fragments are being exported. */

@@ -7,8 +7,10 @@
 #include <sys/param.h>
 
 #include "common/cluster_identity.h"
+#include "common/codec/commands/clocks.h"
 #include "common/codec/values.h"
 #include "statemachine/clocks/advance.h"
+#include "statemachine/clocks/scope.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/move/restored.h"
 #include "statemachine/shared/apply_admin.h"
@@ -17,6 +19,7 @@
 #include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/txn_index.h"
 
+#define MARGIN_PREFIX    "move_margin/"
 #define CLOSE_MS_DEFAULT 60000u
 /* Rows that one `clean` removes. */
 #define CLEANED_ROWS 1000u
@@ -64,7 +67,51 @@ static bool has_rows(const struct apply *a, enum store_table table)
     return !move_remove_rows(a->txn, table, key_bytes(&prefix), &none);
 }
 
-/* ---- the sequences that move with a namespace ---- */
+/* ---- the namespace's own sequences, clocks and objects ---- */
+
+/* An import only raises Lamport clocks, so those need no removal and are in nobody's way. */
+static bool remove_own_clocks(const struct apply *a, uint32_t *budget)
+{
+    static const enum store_table tables[] = {STORE_SEQUENCES, STORE_VERSIONS, STORE_VERSION_HISTORY,
+                                              STORE_VECTORS, STORE_VECTOR_EPOCHS};
+    struct store_key prefix;
+    (void)scope_make_name(&prefix, get_namespace(a), bytes_of(""));
+    for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)
+        if (!move_remove_rows(a->txn, tables[i], key_bytes(&prefix), budget))
+            return false;
+    return true;
+}
+
+/* Would an arriving namespace overwrite anything?  The clocks of one that has left are only copies. */
+static bool is_configured(const struct apply *a, const struct move *m)
+{
+    uint32_t none = 0;
+    return has_rows(a, STORE_BUSINESS) || has_rows(a, STORE_TOPICS) ||
+           (move_is_served(m) && !remove_own_clocks(a, &none));
+}
+
+uint64_t move_load_margin(struct store_txn *store, struct assent_bytes ns)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    return store_get(store, STORE_META, move_make_meta_key(&k, MARGIN_PREFIX, ns), &row) ? row_take_u64(&row)
+                                                                                         : 0;
+}
+
+static void save_margin(struct apply *a, uint64_t margin)
+{
+    struct store_key k, row = {.size = 0};
+    if (a->level < LEVEL_NAMESPACE_CLOCKS)
+        return;
+    (void)move_make_meta_key(&k, MARGIN_PREFIX, get_namespace(a));
+    key_u64(&row, MIN(margin, CLOCKS_MARGIN_MAX));
+    if (margin > 0)
+        store_put(a->txn, STORE_META, key_bytes(&k), key_bytes(&row));
+    else
+        (void)store_del(a->txn, STORE_META, key_bytes(&k));
+}
+
+/* ---- the shared sequences that move with a namespace ---- */
 
 static uint64_t load_sequence(struct store_txn *store, struct assent_bytes name)
 {
@@ -99,6 +146,12 @@ static bool find_next_sequence(const struct apply *a, struct store_key *name, ui
     return found;
 }
 
+/* A step may name it, but it moves in the pages. */
+static bool is_own_sequence(const struct apply *a, struct assent_bytes name)
+{
+    return scope_has_own(a->txn, STORE_SEQUENCES, get_namespace(a), name);
+}
+
 static int check_sequences(struct apply *a)
 {
     const struct codec_node *sequences = codec_at(a->command->args, MOVE_STEP_SEQUENCES);
@@ -108,6 +161,8 @@ static int check_sequences(struct apply *a)
         n++;
     for (uint32_t i = 0; i < codec_size(sequences); i++) {
         const struct assent_bytes given = codec_as_bytes(codec_key_at(sequences, i));
+        if (is_own_sequence(a, given))
+            continue;
         if (!move_find_sequence_owner(a->txn, given, &owner))
             n++;
         else if (!bytes_equal(key_bytes(&owner), get_namespace(a)))
@@ -125,7 +180,7 @@ static void attach_sequences(struct apply *a, uint64_t id)
     struct store_key k, row;
     for (uint32_t i = 0; i < codec_size(sequences); i++) {
         const struct assent_bytes name = codec_as_bytes(codec_key_at(sequences, i));
-        if (move_find_sequence_owner(a->txn, name, &k))
+        if (is_own_sequence(a, name) || move_find_sequence_owner(a->txn, name, &k))
             continue;
         key_init(&row);
         key_u64(&row, id);
@@ -150,9 +205,11 @@ static void continue_sequences(struct apply *a)
         const uint64_t last = codec_as_uint(codec_value_at(sequences, i));
         struct store_key k, row = {.size = 0};
         key_u64(&row, last);
+        const struct assent_bytes key =
+            is_own_sequence(a, name) ? scope_make_name(&k, get_namespace(a), name) : name;
         struct assent_bytes stored;
-        if (last > (store_get(a->txn, STORE_SEQUENCES, name, &stored) ? row_take_u64(&stored) : 0))
-            usage_put(a->txn, STORE_SEQUENCES, name, key_bytes(&row));
+        if (last > (store_get(a->txn, STORE_SEQUENCES, key, &stored) ? row_take_u64(&stored) : 0))
+            usage_put(a->txn, STORE_SEQUENCES, key, key_bytes(&row));
         store_del(a->txn, STORE_AUDIT, move_make_elsewhere_key(&k, get_namespace(a), STORE_SEQUENCES, name));
     }
 }
@@ -163,6 +220,7 @@ static void skip_lost_numbers(struct apply *a, const struct move *m)
     const int64_t lost_us = wall_of(a->wall, a->now_us) - wall_of(a->wall, m->began_us);
     const uint64_t margin = advance_choose_margin(a, (uint64_t)MAX(lost_us, 0));
     struct store_key name = {.size = 0};
+    save_margin(a, move_load_margin(a->txn, get_namespace(a)) + margin);
     for (uint64_t id; find_next_sequence(a, &name, &id);) {
         struct store_key row = {.size = 0};
         key_u64(&row, MIN(load_sequence(a->txn, key_bytes(&name)) + margin, COUNTER_MAX));
@@ -231,7 +289,7 @@ int move_respond(struct apply *a, const struct move *m)
     codec_pair_uint(a->out, "transactions", count_transactions(a, UINT32_MAX));
     codec_pair_uint(a->out, "unfinished", count_transactions(a, txn_unfinished()));
     codec_pair_uint(a->out, "flagged", txn_count_flagged(a->txn, get_namespace(a)));
-    codec_pair_bool(a->out, "configured", has_rows(a, STORE_BUSINESS) || has_rows(a, STORE_TOPICS));
+    codec_pair_bool(a->out, "configured", is_configured(a, m));
     write_sequences(a);
     codec_cstr(a->out, "outboxes");
     outbox_write_resources(a->txn, get_namespace(a), a->out);
@@ -437,12 +495,12 @@ static int begin_arriving(struct apply *a, struct move *m)
     if ((origin == m->origin && get_id(a) <= m->id) ||
         (!returns && m->status != MOVE_SERVED && m->status != MOVE_MOVED))
         return move_refuse_request(a, m);
-    if (!returns &&
-        (count_transactions(a, UINT32_MAX) > 0 || has_rows(a, STORE_BUSINESS) || has_rows(a, STORE_TOPICS)))
+    if (!returns && (count_transactions(a, UINT32_MAX) > 0 || is_configured(a, m)))
         return refuse(a, ASSENT_CONFLICT, "a namespace of this name is in use here");
     if (count_transactions(a, txn_unfinished()) > 0) /* after a forced `retire` */
         return refuse(a, ASSENT_CONFLICT, "the namespace has unfinished transactions here");
     move_reset_import(a);
+    save_margin(a, 0);
     if (!returns || m->peer != peer) {
         clear_peer(m);
         set_peer(a, m, peer);
@@ -491,7 +549,8 @@ static int discard_copy(struct apply *a, struct move *m)
 
 /* ---- both ---- */
 
-/* Finished transactions and stored responses are left to their retention. */
+/* Finished transactions and stored responses are left to their retention.  A source keeps its clocks, for a
+ * target that is restored. */
 static int remove_leftovers(struct apply *a, struct move *m)
 {
     static const enum store_table tables[] = {STORE_BUSINESS, STORE_TOPICS, STORE_STATISTICS};
@@ -509,6 +568,8 @@ static int remove_leftovers(struct apply *a, struct move *m)
         for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)
             done &= move_remove_rows(a->txn, tables[i], key_bytes(&k), &budget);
     }
+    if (m->status == MOVE_ARRIVING)
+        done &= remove_own_clocks(a, &budget);
     if (m->status == MOVE_MOVED && a->level >= LEVEL_FORGOTTEN)
         done &= move_stop_messages(a);
     m->has_leftovers = !done;

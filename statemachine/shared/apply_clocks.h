@@ -11,8 +11,10 @@ CLOCK_QUERIES(DECLARE_QUERY_FUNCTION)
 /* The clock, object or node that a call without a name means. */
 #define CLOCK_DEFAULT_NAME "default"
 struct assent_bytes read_clock_name(struct apply *a, uint32_t field);
-/* The clock named "default", which stamps timestamp events. */
-uint64_t lamport_default(struct store_txn *txn);
-void lamport_default_set(struct store_txn *txn, uint64_t value);
+/* The clock that "default" means in the default namespace, which stamps timestamp events: its stored name, and
+ * its value. */
+struct assent_bytes lamport_name_default(const struct apply *a, struct store_key *k);
+uint64_t lamport_default(struct apply *a);
+void lamport_default_set(struct apply *a, uint64_t value);
 
 #endif /* STATEMACHINE_APPLY_CLOCKS_H */

@@ -383,10 +383,10 @@ static enum role find_reader_role(struct assent_bytes act)
         {"token_remove", ROLE_ADMIN},       {"resource_put", ROLE_OPERATOR},
         {"resource_remove", ROLE_OPERATOR}, {"at_enrol", ROLE_OPERATOR},
         {"at_drop", ROLE_OPERATOR},         {"at_release", ROLE_OPERATOR},
-        {"resource_prune", ROLE_OPERATOR},  {"clock_remove", ROLE_VIEWER},
+        {"resource_prune", ROLE_OPERATOR},  {"resource_assign", ROLE_OPERATOR},
         {"clock_advance", ROLE_VIEWER},     {"outbox_claim", ROLE_VIEWER},
         {"outbox_remove", ROLE_VIEWER},     {"outbox_correct", ROLE_VIEWER},
-        {"outbox_skip", ROLE_VIEWER},       {"resource_assign", ROLE_OPERATOR},
+        {"outbox_skip", ROLE_VIEWER},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
         if (bytes_equal(act, bytes_of(rows[i].act)))

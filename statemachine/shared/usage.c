@@ -183,6 +183,16 @@ static bool find_namespace(enum store_table table, struct assent_bytes key, stru
         if (key_take_text(&key, &name))
             (void)scoped_name(name, ns);
         return true;
+    case STORE_SEQUENCES:
+    case STORE_LAMPORT:
+    case STORE_VECTORS:
+    case STORE_VECTOR_EPOCHS:
+    case STORE_VERSIONS:
+    case STORE_VERSION_HISTORY:
+        (void)scoped_name(bytes_take_to(&key, 0), &name);
+        if (name.size <= NAMESPACE_BYTES_MAX)
+            *ns = name;
+        return true;
     case STORE_TOPICS:
     case STORE_BUSINESS:
     case STORE_STATISTICS:

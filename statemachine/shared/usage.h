@@ -3,7 +3,7 @@
  * Rows that a namespace can accumulate are written with usage_put() and usage_del(), which charge the change
  * in size to the row's owner.  The owner and the charge follow from the row alone, so rows from before
  * LEVEL_USAGE are counted by a timer, in the order of their keys.  A write behind the timer's cursor is
- * charged at once; one ahead of it is left to the timer.  Clocks and events belong to no namespace, and are
+ * charged at once; one ahead of it is left to the timer.  Events, application nodes and shared clocks are
  * charged to the default one.
  *
  *   META "usage"            -> table and key at which counting continues; absent below LEVEL_USAGE

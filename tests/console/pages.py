@@ -177,7 +177,7 @@ def a_tenant_lands_in_its_namespace_and_sees_no_other(w: World) -> None:
         w.text(".top .namespace", SHOP)
         w.text(".empty", "Your namespaces have no suspended")
         w.text(".figure", "1\nunfinished")
-        assert not {"Databases", "Clocks", "Identities"} & set(w.read_texts(".nav a"))
+        assert not {"Databases", "Identities"} & set(w.read_texts(".nav a"))
         w.save_screenshot("tenant")
         w.click(".nav a", "Namespaces")
         w.text(".namespaces", SHOP)

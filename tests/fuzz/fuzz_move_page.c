@@ -34,6 +34,8 @@ static void seal_source(void)
     id = sm_uint(&source, "id");
     require(sm_run(&source, COMMAND_SAGA_SUBMIT, "{'xid':'t','steps':[{}]}"));
     require(sm_run(&source, COMMAND_SEQUENCE_NEXT, "{'name':'s'}"));
+    require(sm_run(&source, COMMAND_VECTOR_TICK, "{'node':'n'}"));
+    require(sm_run(&source, COMMAND_VERSION_INCREMENT, "{'node':'n','value':1}"));
     for (int i = 0; i < 2; i++) {
         (void)snprintf(args, sizeof args, "{'step':'%s','id':%llu}", i == 0 ? "close" : "seal",
                        (unsigned long long)id);

@@ -20,7 +20,7 @@ from steps import SIGNED
 
 SECRET = "4111111111111111"
 KEYS = {name: name * 16 for name in ("payroll", "all", "old")}
-QUERY_TXN, COMMAND_RESOURCE_PUT = 49, 79
+QUERY_TXN, COMMAND_RESOURCE_PUT, COMMAND_SEQUENCE_NEXT = 49, 79, 7
 
 
 class Participant(http.server.BaseHTTPRequestHandler):
@@ -186,6 +186,44 @@ def test_a_key_signs_only_for_its_namespaces(w):
         assert [find_signer(w, ns, path) for ns in ("payroll", "shop", "")] == signers, path
 
 
+# ---- clocks
+
+
+def test_a_role_in_a_namespace_is_enough_for_its_clocks(w):
+    def draw(ns, name):
+        status, text = ask(w, f"client@{ns}", ns, "POST", f"sequence/{name}", {})
+        return json.loads(text)["data"]["first"] if status == 200 else status
+
+    assert [draw(ns, "invoice") for ns in ("east", "west", "", "east")] == [1, 1, 1, 2]
+    native = Native(w.node, jwt("ann", "client@west"), "west")
+    assert native.command(COMMAND_SEQUENCE_NEXT, ["invoice"]) == "" and draw("west", "invoice") == 3
+    assert ask(w, "client@east", "west", "POST", "sequence/invoice", {})[0] == 403
+    assert [ask(w, f"{role}@east", "east", "DELETE", "clocks/sequence/invoice?reason=closed")[0]
+            for role in ("client", "operator")] == [403, 200]
+    assert "sequence invoice" in ask(w, "viewer@east", "east", "GET", "audit")[1]
+
+
+def test_a_shared_sequence_needs_a_role_for_all_namespaces(w):
+    """A new cluster gets one only with a namespace from an older cluster."""
+    def take_step(cluster, step, /, **fields):
+        return cluster.call("POST", "/namespace/move", {"step": step, **fields}, "arrived")
+
+    with Cluster(w.cluster.build) as older:
+        until(lambda: older.nodes[0].read_view().get("featureLevel", 0) >= 30, "the level rises")
+        left = take_step(older, "leave", cluster=w.cluster.nodes[0].read_view()["clusterIdentity"], endpoints=w.url)
+        move = {"id": left["id"]}
+        take_step(w.cluster, "arrive", cluster=left["ownCluster"], endpoints=w.url, origin=left["origin"], **move)
+        for cluster, step in (w.cluster, "clean"), (older, "close"), (older, "seal"):
+            take_step(cluster, step, **move)
+        page = older.call("POST", "/namespace/export", move, "arrived")["page"]
+    w.cluster.call("POST", "/namespace/import", {"page": page, **move}, "arrived")
+    take_step(w.cluster, "open", sequences={"ledger": 7}, **move)
+    for method, body in ("POST", {}), ("GET", None):
+        assert [ask(w, role, "arrived", method, "sequence/ledger", body)[0] for role in ("client@arrived", "client")] == [403, 200]
+    native = Native(w.node, jwt("ann", "client@arrived"), "arrived")
+    assert "all namespaces share ledger" in native.command(COMMAND_SEQUENCE_NEXT, ["ledger"])
+
+
 # ---- viewers
 
 
@@ -214,14 +252,22 @@ def test_a_viewer_and_the_log_get_no_data(w):
             ("/transaction/workflow/prepare", {"xid": "flow", "name": "n", "callbackUrl": url, "data": SECRET}),
             ("/transaction/workflow/step", {"xid": "flow", "branch": "1", "op": "action", "status": "SUCCEEDED", "data": SECRET}),
             ("/business/pay", {"mode": "SAGA", "steps": [{"actionUrl": url, **data}]}),
-            ("/topics/paid", {"url": url})):
+            ("/topics/paid", {"url": url}),
+            ("/version/increment", {"node": "n", "value": {"card": SECRET}}),
+            *(("/transaction/saga", {"xid": xid, "steps": [{"acknowledgeMs": 600_000}]}) for xid in ("error", "failure")),
+            *(("/transaction/acknowledge", {"xid": xid, "branch": "01", "outcome": xid, "error": f"step {SECRET}: {SECRET}"})
+              for xid in ("error", "failure"))):
         w.node.must("POST", path, body, ns)
+    ask(w, "client", ns, "POST", "/api/dtmsvr/submit", {"gid": "dtm", "trans_type": "saga", "wait_result": True, "payloads": ["{}"],
+                                                        "steps": [{"action": w.url + "/refuse", "compensate": ""}]})
     await_error(w.cluster, "failing", SECRET, ns)
     w.node.must("POST", "/transaction/saga?waitMs=20000",
                 {"xid": "refused", "steps": [{"actionUrl": w.url + "/refuse"}]}, ns)
     paths = ["transaction/done", "transaction/status/done", "transaction/failing", "transaction/refused", "transaction/flow",
              "transactions", "ordering-keys", "business", "business/pay", "topics", "topics/paid", "/api/dtmsvr/query?gid=done",
-             "/api/dtmsvr/all", "/api/dtmsvr/queryKV?cat=topics"]
+             "/api/dtmsvr/all", "/api/dtmsvr/queryKV?cat=topics", "/api/dtmsvr/query?gid=dtm", "audit?xid=failure",
+             "version/current", "version/history",
+             *(f"transaction/{xid}{more}" for xid in ("error", "failure", "dtm") for more in ("", "/actions"))]
     readers = [lambda role, path=path: ask(w, role, ns, "GET", path)[1] for path in paths] + [
         lambda role: Native(w.node, jwt("ann", role), ns).query(QUERY_TXN, ["done"]), lambda role: read_events(w, role, ns)]
     for i, read in enumerate(readers):
@@ -232,10 +278,10 @@ def test_a_viewer_and_the_log_get_no_data(w):
     assert [shown[key] for key in ("actionUrl", "headers", "payload", "result")] == [
         f"{w.url}/ok?card=***", {"Authorization": "***"}, "***", "***"], shown
     for path in "transactions/waits", "transactions/actions":
-        assert SECRET not in ask(w, "viewer", ns, "POST", path, {"xids": ["failing"]})[1]
+        assert SECRET not in ask(w, "viewer", ns, "POST", path, {"xids": ["failing", "error", "failure"]})[1]
     document = json.loads(ask(w, "viewer", ns, "GET", "openapi.json")[1])
     for path in (path for path, methods in document["paths"].items() if "get" in methods):
-        for name in "done", "failing", "refused", "flow", "pay", "paid":
+        for name in "done", "failing", "refused", "flow", "pay", "paid", "error", "failure", "dtm":
             assert SECRET not in ask(w, "viewer", ns, "GET", re.sub(r"\{\w+\}", name, path))[1], path
     assert ask(w, "viewer", ns, "POST", "namespace/export", {})[0] == 403
     for name in "errorText", "text":
@@ -247,7 +293,9 @@ def test_a_viewer_and_the_log_get_no_data(w):
 def test_a_viewer_verifies_an_audit_log_with_masked_rows(w):
     w.node.must("POST", "/topics/audited", {"url": f"{w.url}/?card={SECRET}"}, "audited")
     w.node.must("DELETE", f"/topics/audited?reason=HTTP+500:+{SECRET}", None, "audited")
-    for role, hidden in ("viewer@audited", 2), ("client@audited", None):
+    w.node.must("POST", "/transaction/saga", {"xid": "s", "steps": [{"acknowledgeMs": 600_000}]}, "audited")
+    w.node.must("POST", "/transaction/acknowledge", {"xid": "s", "branch": "01", "outcome": "failure", "error": SECRET}, "audited")
+    for role, hidden in ("viewer@audited", 3), ("client@audited", None):
         token = w.cluster.write_file("token", jwt("ann", role))
         done = w.cluster.ctl("--token-file", token, "--namespace", "audited", "--json", "audit", "verify", check=True)
         assert json.loads(done.stdout).get("hidden") == hidden, done

@@ -65,23 +65,24 @@ static void advance_both(int64_t ms)
 }
 
 /* The two have different elapsed times, and the target's tokens are far behind. */
-static void start_cluster(struct sm_harness *h, uint64_t draw, int64_t behind_us, int64_t tokens_ahead_us)
+static void start_cluster(struct sm_harness *h, uint64_t draw, int64_t behind_us, int64_t tokens_ahead_us,
+                          uint32_t last_level)
 {
     sm_harness_open(h);
     h->now_us = WALL_US - behind_us;
     h->walled = true;
     h->apart_us = behind_us;
-    for (uint32_t level = 2; level <= LEVEL_NEWEST; level++)
+    for (uint32_t level = 2; level <= last_level; level++)
         OK(run(h, COMMAND_FEATURE_LEVEL, "{'level':%u,'draw':%llu,'cluster':1,'incarnation':1,'wallUs':%lld}",
                level, (unsigned long long)draw, (long long)(WALL_US + tokens_ahead_us)));
     OK(run(h, COMMAND_RESOURCE_PUT, "{'resource':'db','kind':'application'}"));
 }
 
+/* `*state` may point to the level of the source. */
 static int set_up(void **state)
 {
-    (void)state;
-    start_cluster(&a, 0xa, 0, DAY_MS * 1000);
-    start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0);
+    start_cluster(&a, 0xa, 0, DAY_MS * 1000, *state != NULL ? *(uint32_t *)*state : LEVEL_NEWEST);
+    start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0, LEVEL_NEWEST);
     advance_both(60000);
     select_namespace("shop");
     return 0;
@@ -345,7 +346,7 @@ static void damaged_pages_are_refused(void **state)
     free(page);
 }
 
-static void numbers_never_repeat(void **state)
+static void shared_numbers_never_repeat(void **state)
 {
     (void)state;
     OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices','count':3}"));
@@ -353,6 +354,7 @@ static void numbers_never_repeat(void **state)
     OK(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c','count':9}"));
     OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
     OK(run(&a, COMMAND_VERSION_INCREMENT, "{'node':'n'}"));
+    OK(run(&a, COMMAND_FEATURE_LEVEL, "{'level':%u}", LEVEL_NAMESPACE_CLOCKS));
     OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'t'}"));
     OK(run(&a, COMMAND_FREEZE, "{'xid':'t','resource':'r'}"));
     const uint64_t token = sm_uint(&a, "token");
@@ -391,7 +393,93 @@ static void numbers_never_repeat(void **state)
     OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
     assert_int_equal(sm_uint(&a, "first"), 5);
     OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
-    assert_int_equal(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"), ASSENT_CONFLICT);
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"));
+    assert_int_equal(sm_uint(&a, "first"), 2);
+}
+
+/* Members come and go, and show each other counters that the clock has not issued.  Some are refused. */
+static void stir_clocks(struct sm_harness *h, unsigned rounds)
+{
+    static const uint32_t changes[] = {COMMAND_VECTOR_TICK, COMMAND_VECTOR_JOIN, COMMAND_VECTOR_RETIRE};
+    uint32_t dice = rounds;
+    for (unsigned i = 0; i < rounds; i++) {
+        dice = dice * 1664525 + 1013904223;
+        const unsigned clock = i % 8, node = (dice >> 8) % 4, other = (dice >> 12) % 4,
+                       count = (dice >> 16) % 9;
+        (void)run(h, changes[(dice >> 24) % 3], "{'clock':'v%u','node':'m%u'}", clock, node);
+        (void)ask(h, QUERY_VECTOR, "{'clock':'v%u'}", clock);
+        (void)run(h, COMMAND_VECTOR_SYNC, "{'clock':'v%u','node':'m%u','received':{'m%u':%u},'epoch':%llu}",
+                  clock, other, node, count, (unsigned long long)sm_uint(h, "epoch"));
+        OK(run(h, COMMAND_VERSION_INCREMENT, "{'object':'v%u','node':'m%u','value':'%0*u'}", clock, node,
+               i < 8 ? 100000 : 1, i));
+    }
+}
+
+/* The caller frees it. */
+static char *describe_clocks(struct sm_harness *h)
+{
+    static const uint32_t queries[] = {QUERY_VECTOR, QUERY_VERSION, QUERY_VERSION_HISTORY};
+    char *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    for (unsigned i = 0; i < 8 * 3; i++) {
+        OK(ask(h, queries[i % 3], "{'%s':'v%u'}", i % 3 == 0 ? "clock" : "object", i / 3));
+        (void)fputs(sm_json(h), out);
+    }
+    assert_int_equal(fclose(out), 0);
+    return text;
+}
+
+static void own_clocks_move_with_their_namespace(void **state)
+{
+    (void)state;
+    select_namespace("bank");
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices','count':50}"));
+    OK(run(&a, COMMAND_TIMESTAMP_SYNC, "{'lamport':70}"));
+    select_namespace("shop");
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices','count':3}"));
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'receipts','count':8}"));
+    OK(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c','count':9}"));
+    stir_clocks(&a, 120);
+    char *before = describe_clocks(&a);
+    begin_move(&a, ",'sequences':{'invoices':0}");
+    assert_int_equal(sm_count(&a, "sequences"), 0);
+    finish_move(&a, "");
+    char *after = describe_clocks(&b);
+    assert_true(strcmp(before, after) == 0);
+    free(before);
+    free(after);
+    OK(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    assert_int_equal(sm_uint(&b, "first"), 4);
+    OK(run(&b, COMMAND_LAMPORT_TICK, "{'clock':'c'}"));
+    assert_int_equal(sm_uint(&b, "value"), 10);
+    OK(run(&b, COMMAND_TIMESTAMP_EVENT, "{}"));
+    assert_int_equal(sm_uint(&b, "lamport"), 72);
+    OK(run(&b, COMMAND_VERSION_INCREMENT, "{'object':'v0','node':'late','value':'newest'}"));
+    OK(run(&b, COMMAND_VERSION_DECLARE, "{'object':'v0','resolution':'last_write'}"));
+    assert_string_equal(sm_text(&b, "siblings.0.value"), "\"newest\""); /* although this log is shorter */
+    assert_int_equal(ask(&a, QUERY_VECTOR_COMPARE, "{'clock':'v0','a':{}}"), ASSENT_NAMESPACE_MOVED);
+    OK(ask(&a, QUERY_INVENTORY, "{'kind':'sequence'}"));
+    assert_true(sm_bool(&a, "names.0.moved"));
+    OK(run(&a, COMMAND_INVENTORY_REMOVE, "{'kind':'version','name':'v1'}"));
+
+    OK(run(&b, COMMAND_INVENTORY_REMOVE, "{'kind':'sequence','name':'receipts'}"));
+    stir_clocks(&b, 80);
+    begin_move(&b, "");
+    assert_int_equal(run(&a, COMMAND_INVENTORY_REMOVE, "{'kind':'version','name':'v2'}"),
+                     ASSENT_NAMESPACE_CLOSED);
+    finish_move(&b, "");
+    free(describe_clocks(&a));
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'receipts'}"));
+    assert_int_equal(sm_uint(&a, "first"), 1);
+    select_namespace("bank");
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    assert_int_equal(sm_uint(&a, "first"), 51);
+    OK(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    assert_int_equal(sm_uint(&b, "first"), 1);
+    OK(take_step(&a, "leave", ""));
+    id = origin = sm_uint(&a, "id");
+    assert_int_equal(take_step(&b, "arrive", ""), ASSENT_CONFLICT);
 }
 
 static bool owns_branch(struct sm_harness *h, const char *prepared_id)
@@ -522,6 +610,11 @@ static void fill_namespace(void)
            "{'businessType':'pay','mode':'SAGA','steps':[{}],'parameters':[{'name':'n','type':'integer'}]}"));
     OK(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c'}"));
     OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'o'}"));
+    OK(run(&a, COMMAND_VECTOR_RETIRE, "{'clock':'v','node':'o'}"));
+    OK(run(&a, COMMAND_VECTOR_SYNC, "{'clock':'v','node':'m','received':{'n':1}}"));
+    OK(run(&a, COMMAND_VECTOR_RETIRE, "{'clock':'v','node':'m'}"));
+    OK(run(&a, COMMAND_VERSION_INCREMENT, "{'node':'n','value':1}"));
 }
 
 /* Any result is right, since only an assertion is wrong. */
@@ -547,6 +640,12 @@ static void use_namespace(struct sm_harness *h)
     (void)run(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'pay','businessData':{'n':1}}");
     (void)run(h, COMMAND_LAMPORT_TICK, "{'clock':'c'}");
     (void)run(h, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}");
+    (void)ask(h, QUERY_VECTOR, "{'clock':'v'}");
+    (void)run(h, COMMAND_VECTOR_SYNC, "{'clock':'v','node':'n','received':{'m':1,'o':1},'epoch':0}");
+    (void)run(h, COMMAND_VECTOR_RETIRE, "{'clock':'v','node':'n'}");
+    (void)ask(h, QUERY_VERSION_HISTORY, "{}");
+    (void)run(h, COMMAND_VERSION_INCREMENT, "{'node':'n'}");
+    (void)run(h, COMMAND_VERSION_DECLARE, "{'history':0}");
     sm_advance(h, 8 * DAY_MS);
     for (int i = 0; i < 3; i++)
         OK(run(h, COMMAND_TICK, "{}"));
@@ -555,7 +654,7 @@ static void use_namespace(struct sm_harness *h)
 static void replace_target(void)
 {
     sm_harness_close(&b);
-    start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0);
+    start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0, LEVEL_NEWEST);
     select_namespace("shop");
     OK(take_step(&b, "arrive", ""));
     remove_leftovers(&b);
@@ -678,10 +777,29 @@ static void a_restored_source_keeps_new_work_until_it_is_discarded(void **state)
     assert_string_equal(sm_text(&a, "status"), "STOPPED");
 }
 
+static void a_restored_target_skips_the_numbers_that_it_has_lost(void **state)
+{
+    (void)state;
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
+    begin_move(&a, "");
+    finish_move(&a, "");
+    OK(take_step(&a, "seal", ",'force':true"));
+    id = sm_uint(&a, "id");
+    replace_target();
+    (void)copy_page(&a);
+    OK(take_step(&b, "open", ""));
+    OK(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    assert_true(sm_uint(&b, "first") > 1000000);
+    OK(run(&b, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
+    assert_true(sm_uint(&b, "vector.n") > 1000000);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
+    uint32_t shared_level = LEVEL_NAMESPACE_CLOCKS - 1;
     const struct CMUnitTest tests[] = {
         TEST(repetitions_get_their_results),
         TEST(a_saga_still_knows_its_outbox_row),
@@ -689,13 +807,16 @@ int main(void)
         TEST(an_abandoned_move_never_opens),
         TEST(a_namespace_in_use_is_not_overwritten),
         TEST(damaged_pages_are_refused),
-        TEST(numbers_never_repeat),
+        cmocka_unit_test_prestate_setup_teardown(shared_numbers_never_repeat, set_up, tear_down,
+                                                 &shared_level),
+        TEST(own_clocks_move_with_their_namespace),
         TEST(each_branch_has_one_owner),
         TEST(large_rows_take_several_pages),
         TEST(the_copy_follows_every_change),
         TEST(no_page_stops_the_target),
         TEST(a_held_namespace_waits_for_its_confirmation),
         TEST(a_restored_source_keeps_new_work_until_it_is_discarded),
+        TEST(a_restored_target_skips_the_numbers_that_it_has_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -73,7 +73,8 @@ static void check_namespace(struct check *c)
             mover_get_text(target->state, "cluster"));
     else if (!returns && (mover_get_number(target->state, "transactions") > 0 ||
                           json_is_true(json_object_get(target->state, "configured"))))
-        ADD(c->problems, "the target has transactions, business types or topics in a namespace of this name");
+        ADD(c->problems,
+            "the target has transactions, business types, topics or clocks in a namespace of this name");
     if (json_is_true(json_object_get(source->state, "held")) ||
         json_is_true(json_object_get(target->state, "held")))
         ADD(c->problems, "the %s keeps the namespace closed after a restore ('namespace confirm')",
@@ -348,13 +349,16 @@ static void check_identities(struct check *c)
 
 /* ---- sequences ---- */
 
-static bool has_sequence(struct mover *m, const struct side *side, const char *name)
+enum sequence_scope move_find_sequence(struct mover *m, const struct side *side, const char *name)
 {
     char path[1024] = "/clocks/sequence?limit=1&prefix=";
     json_t *page = api_escape(path, sizeof path, name) ? mover_send(m, side, "GET", path, NULL) : NULL;
-    const bool found = mover_find_row(json_object_get(page, "names"), "name", name) != NULL;
+    const json_t *row = mover_find_row(json_object_get(page, "names"), "name", name);
+    const enum sequence_scope scope = row == NULL                              ? SEQUENCE_ABSENT
+                                      : json_object_get(row, "shared") != NULL ? SEQUENCE_SHARED
+                                                                               : SEQUENCE_OWN;
     json_decref(page);
-    return found;
+    return scope;
 }
 
 static void note_other_sequences(struct mover *m, const json_t *moving, json_t *notes)
@@ -366,8 +370,8 @@ static void note_other_sequences(struct mover *m, const json_t *moving, json_t *
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         const char *name = mover_get_text(row, "name");
-        if (json_object_get(moving, name) == NULL && !json_is_true(json_object_get(row, "moved")) &&
-            n++ < SHOWN_NAMES_MAX)
+        if (json_object_get(moving, name) == NULL && json_is_true(json_object_get(row, "shared")) &&
+            !json_is_true(json_object_get(row, "moved")) && n++ < SHOWN_NAMES_MAX)
             size +=
                 (size_t)snprintf(names + size, sizeof names - size, "%s%.128s", size > 0 ? ", " : "", name);
     }
@@ -387,9 +391,15 @@ void move_check_sequences(struct mover *m, json_t *problems, json_t *notes)
     (void)json_object_update(moving, (json_t *)attached);
     json_object_foreach(moving, name, value)
     {
-        if (json_object_get(attached, name) == NULL && !has_sequence(m, &m->source, name))
+        const enum sequence_scope scope = json_object_get(attached, name) != NULL
+                                              ? SEQUENCE_SHARED
+                                              : move_find_sequence(m, &m->source, name);
+        if (scope == SEQUENCE_OWN)
+            continue;
+        if (scope == SEQUENCE_ABSENT)
             ADD(problems, "the source has no sequence %s", name);
-        else if (!m->repairs && json_object_get(arrived, name) == NULL && has_sequence(m, &m->target, name))
+        else if (!m->repairs && json_object_get(arrived, name) == NULL &&
+                 move_find_sequence(m, &m->target, name) == SEQUENCE_SHARED)
             ADD(problems, "the target has a sequence %s of its own", name);
         brings_numbers |=
             json_object_get(m->sequences, name) != NULL && json_object_get(arrived, name) == NULL;

@@ -57,6 +57,9 @@ __attribute__((format(printf, 2, 3))) void mover_fail(struct mover *m, const cha
  * should know. */
 void move_check_clusters(struct mover *m, json_t *problems, json_t *notes);
 /* Only the part that still applies once the namespace is sealed. */
+/* What a name means to the namespace in a cluster.  Its own sequences move by themselves. */
+enum sequence_scope { SEQUENCE_ABSENT, SEQUENCE_OWN, SEQUENCE_SHARED };
+enum sequence_scope move_find_sequence(struct mover *m, const struct side *side, const char *name);
 void move_check_sequences(struct mover *m, json_t *problems, json_t *notes);
 
 /* ---- settings.c ---- */

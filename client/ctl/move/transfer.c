@@ -358,6 +358,35 @@ static void bring_sequences(struct mover *m)
               json_pack("{sIso*}", "id", get_number(&m->source, "id"), "sequences", sequences));
 }
 
+/* Takes `page`.  Returns the following page of the namespace's sequences; NULL: there is none. */
+static json_t *fetch_next_sequences(struct mover *m, const struct side *side, json_t *page)
+{
+    char path[1024] = "/clocks/sequence?limit=1000&after=";
+    const char *next = json_string_value(json_object_get(page, "next"));
+    const bool has_more = next != NULL && api_escape(path, sizeof path, next);
+    json_decref(page);
+    return has_more ? mover_send(m, side, "GET", path, NULL) : NULL;
+}
+
+/* The target must not repeat what a restored source has issued of the namespace's own sequences. */
+static void pass_discarded_numbers(struct mover *m)
+{
+    for (json_t *page = mover_send(m, &m->source, "GET", "/clocks/sequence?limit=1000", NULL); page != NULL;
+         page = fetch_next_sequences(m, &m->source, page)) {
+        const json_t *rows = json_object_get(page, "names");
+        json_t *sequences = json_object();
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            const json_t *row = json_array_get(rows, i);
+            const char *name = mover_get_text(row, "name");
+            if (json_object_get(row, "shared") == NULL &&
+                move_find_sequence(m, &m->target, name) == SEQUENCE_OWN)
+                (void)json_object_set(sequences, name, json_object_get(row, "value"));
+        }
+        take_step(m, &m->target, "open",
+                  json_pack("{sIso}", "id", get_number(&m->source, "id"), "sequences", sequences));
+    }
+}
+
 /* The namespace has moved on since, or the source was restored from a backup that predates the move.  Only
  * sequences can still come from there. */
 static void redirect_source(struct mover *m)
@@ -378,6 +407,8 @@ static void redirect_source(struct mover *m)
     }
     retire_by_force(m, &m->source, &m->target, "arrivalId", describe_destination(m));
     bring_sequences(m);
+    if (m->discard)
+        pass_discarded_numbers(m);
     remove_leftovers(m, &m->source);
     if (m->code == EXIT_DONE)
         report_result(m, 0);

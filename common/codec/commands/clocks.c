@@ -12,6 +12,8 @@
     {                                                                                                        \
         .name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = 1                                            \
     }
+static const char confined_name[] = "confined";
+#define CONFINED BOOL(confined_name, FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_NAMESPACE_CLOCKS))
 static const struct field node_register_fields[] = {
     [NODE_REGISTER_NODE] = NAME("node", REQ),
     [NODE_REGISTER_ADDRESS] = TEXT("address", 0, NODE_ADDRESS_BYTES_MAX),
@@ -25,22 +27,26 @@ static const struct field node_remove_fields[] = {[NODE_REMOVE_NODE] = NAME("nod
 static const struct field sequence_next_fields[] = {
     [SEQUENCE_NEXT_NAME] = NAME("name", REQ),
     [SEQUENCE_NEXT_COUNT] = UINT("count", 0, ASSENT_COUNT_MAX),
+    CONFINED,
     END,
 };
 static const struct field tso_window_fields[] = {[TSO_WINDOW_BOUND] = UINT("bound", REQ, 0), END};
 static const struct field lamport_tick_fields[] = {
     [LAMPORT_TICK_CLOCK] = NAME("clock", 0),
     [LAMPORT_TICK_COUNT] = UINT("count", 0, ASSENT_COUNT_MAX),
+    CONFINED,
     END,
 };
 static const struct field lamport_sync_fields[] = {
     [LAMPORT_SYNC_CLOCK] = NAME("clock", 0),
     [LAMPORT_SYNC_RECEIVED] = UINT("received", REQ, 0),
+    CONFINED,
     END,
 };
 static const struct field vector_tick_fields[] = {
     [VECTOR_TICK_CLOCK] = NAME("clock", 0),
     [VECTOR_TICK_NODE] = NAME("node", REQ),
+    CONFINED,
     END,
 };
 static const struct field vector_sync_fields[] = {
@@ -48,16 +54,19 @@ static const struct field vector_sync_fields[] = {
     [VECTOR_SYNC_NODE] = NAME("node", REQ),
     [VECTOR_SYNC_RECEIVED] = COUNTERS("received", REQ),
     [VECTOR_SYNC_EPOCH] = UINT("epoch", 0, 0),
+    CONFINED,
     END,
 };
 static const struct field vector_join_fields[] = {
     [VECTOR_JOIN_CLOCK] = NAME("clock", 0),
     [VECTOR_JOIN_NODE] = NAME("node", REQ),
+    CONFINED,
     END,
 };
 static const struct field vector_retire_fields[] = {
     [VECTOR_RETIRE_CLOCK] = NAME("clock", 0),
     [VECTOR_RETIRE_NODE] = NAME("node", REQ),
+    CONFINED,
     END,
 };
 static const struct field vector_observe_fields[] = {
@@ -65,6 +74,7 @@ static const struct field vector_observe_fields[] = {
     [VECTOR_OBSERVE_NODE] = NAME("node", REQ),
     [VECTOR_OBSERVE_SEEN] = COUNTERS("seen", REQ),
     [VECTOR_OBSERVE_EPOCH] = UINT("epoch", 0, 0),
+    CONFINED,
     END,
 };
 static const struct field version_increment_fields[] = {
@@ -72,17 +82,23 @@ static const struct field version_increment_fields[] = {
     [VERSION_INCREMENT_NODE] = NAME("node", REQ),
     [VERSION_INCREMENT_VALUE] = JSON("value", 0),
     [VERSION_INCREMENT_CONTEXT] = COUNTERS("context", 0),
+    CONFINED,
     END,
 };
 static const struct field version_merge_fields[] = {
-    [VERSION_MERGE_OBJECT] = NAME("object", 0), [VERSION_MERGE_VERSION] = COUNTERS("version", REQ),
-    [VERSION_MERGE_NODE] = NAME("node", 0),     [VERSION_MERGE_VALUE] = JSON("value", 0),
-    [VERSION_MERGE_DOT] = DOT("dot", 0),        END,
+    [VERSION_MERGE_OBJECT] = NAME("object", 0),
+    [VERSION_MERGE_VERSION] = COUNTERS("version", REQ),
+    [VERSION_MERGE_NODE] = NAME("node", 0),
+    [VERSION_MERGE_VALUE] = JSON("value", 0),
+    [VERSION_MERGE_DOT] = DOT("dot", 0),
+    CONFINED,
+    END,
 };
 static const struct field version_declare_fields[] = {
     [VERSION_DECLARE_OBJECT] = NAME("object", 0),
     [VERSION_DECLARE_RESOLUTION] = WORD("resolution", 0, WORDS_RESOLUTION),
     [VERSION_DECLARE_HISTORY] = UINT("history", 0, ASSENT_PAGE_ROWS_MAX),
+    CONFINED,
     END,
 };
 static const struct field version_resolve_fields[] = {
@@ -90,6 +106,7 @@ static const struct field version_resolve_fields[] = {
     [VERSION_RESOLVE_NODE] = NAME("node", REQ),
     [VERSION_RESOLVE_VALUE] = JSON("value", 0),
     [VERSION_RESOLVE_CONTEXT] = COUNTERS("context", 0),
+    CONFINED,
     END,
 };
 #define EVENT_NAME(n, f, a)                                                                                  \
@@ -125,11 +142,12 @@ static const struct field inventory_remove_fields[] = {
     [INVENTORY_REMOVE_KIND] = WORD("kind", REQ, WORDS_CLOCK_KIND),
     [INVENTORY_REMOVE_NAME] = NAME("name", REQ),
     WHO_AND_WHY(INVENTORY_REMOVE_BY),
+    CONFINED,
     END,
 };
 static const struct field clocks_advance_fields[] = {
     [CLOCKS_ADVANCE_MARGIN] = UINT("margin", 0, CLOCKS_MARGIN_MAX),
-    [CLOCKS_ADVANCE_AFTER] = TEXT("after", 0, 1 + ASSENT_NAME_BYTES_MAX),
+    [CLOCKS_ADVANCE_AFTER] = TEXT("after", 0, CLOCKS_SHORT_AFTER_BYTES_MAX + NAMESPACE_BYTES_MAX + 1),
     WHO_AND_WHY(CLOCKS_ADVANCE_BY),
     END,
 };
@@ -191,3 +209,15 @@ static const struct field query_nodes_fields[] = {END};
 
 CLOCK_COMMANDS(DEFINE_COMMAND_SCHEMA)
 CLOCK_QUERIES(DEFINE_QUERY_SCHEMA)
+
+#define LIST_FIELDS(type, number, id, ...) [type] = id##_fields,
+
+uint32_t command_find_confined(uint32_t type)
+{
+    static const struct field *const tables[COMMAND_NR] = {CLOCK_COMMANDS(LIST_FIELDS)};
+    const struct field *fields = type < COMMAND_NR ? tables[type] : NULL;
+    for (uint32_t at = 0; fields != NULL && fields[at].name != NULL; at++)
+        if (fields[at].name == confined_name)
+            return at;
+    return 0;
+}

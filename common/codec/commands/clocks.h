@@ -10,45 +10,50 @@
     X(COMMAND_NODE_REGISTER, 4, node_register, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
     X(COMMAND_NODE_HEARTBEAT, 5, node_heartbeat, FOR_ALL(CLIENT), 0, EFFECT_FREES) \
     X(COMMAND_NODE_REMOVE, 6, node_remove, FOR_ALL(CLIENT), 0, EFFECT_FREES) \
-    X(COMMAND_SEQUENCE_NEXT, 7, sequence_next, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_SEQUENCE_NEXT, 7, sequence_next, FOR(CLIENT), 0, EFFECT_BEGINS) \
     X(COMMAND_TSO_WINDOW, 8, tso_window, INTERNAL, 0, EFFECT_FREES) \
-    X(COMMAND_LAMPORT_TICK, 16, lamport_tick, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_LAMPORT_SYNC, 17, lamport_sync, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_VECTOR_TICK, 18, vector_tick, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_VECTOR_SYNC, 19, vector_sync, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_VECTOR_JOIN, 20, vector_join, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_VECTOR_RETIRE, 21, vector_retire, FOR_ALL(CLIENT), 0, EFFECT_FREES) \
+    X(COMMAND_LAMPORT_TICK, 16, lamport_tick, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_LAMPORT_SYNC, 17, lamport_sync, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VECTOR_TICK, 18, vector_tick, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VECTOR_SYNC, 19, vector_sync, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VECTOR_JOIN, 20, vector_join, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VECTOR_RETIRE, 21, vector_retire, FOR(CLIENT), 0, EFFECT_FREES) \
     /* a member reports what it has seen: stability of a retirement */ \
-    X(COMMAND_VECTOR_OBSERVE, 22, vector_observe, FOR_ALL(CLIENT), 0, EFFECT_FREES) \
-    X(COMMAND_VERSION_INCREMENT, 23, version_increment, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_VERSION_MERGE, 24, version_merge, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VECTOR_OBSERVE, 22, vector_observe, FOR(CLIENT), 0, EFFECT_FREES) \
+    X(COMMAND_VERSION_INCREMENT, 23, version_increment, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VERSION_MERGE, 24, version_merge, FOR(CLIENT), 0, EFFECT_BEGINS) \
     /* the object's resolution of conflicts */ \
-    X(COMMAND_VERSION_DECLARE, 25, version_declare, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
-    X(COMMAND_VERSION_RESOLVE, 26, version_resolve, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VERSION_DECLARE, 25, version_declare, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_VERSION_RESOLVE, 26, version_resolve, FOR(CLIENT), 0, EFFECT_BEGINS) \
     X(COMMAND_TIMESTAMP_EVENT, 27, timestamp_event, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
     X(COMMAND_TIMESTAMP_SYNC, 28, timestamp_sync, FOR_ALL(CLIENT), 0, EFFECT_BEGINS) \
     /* a clock, versioned object or sequence is no longer needed; as a clock or a sequence that goes */ \
-    X(COMMAND_INVENTORY_REMOVE, 81, inventory_remove, FOR_ALL(OPERATOR), 0, EFFECT_FREES) \
+    X(COMMAND_INVENTORY_REMOVE, 81, inventory_remove, FOR(OPERATOR), 0, EFFECT_FREES) \
     /* after a restore: a page of all sequences and clocks skips a margin */ \
     X(COMMAND_CLOCKS_ADVANCE, 100, clocks_advance, FOR_ALL(OPERATOR), 0, EFFECT_FREES)
 
 #define CLOCK_QUERIES(X) \
     X(QUERY_NODES, 1, nodes, FOR_ALL(VIEWER)) \
-    X(QUERY_SEQUENCE, 2, sequence, FOR_ALL(VIEWER)) \
-    X(QUERY_LAMPORT, 16, lamport, FOR_ALL(VIEWER)) \
-    X(QUERY_VECTOR, 17, vector, FOR_ALL(VIEWER)) \
-    X(QUERY_VECTOR_COMPARE, 18, vector_compare, FOR_ALL(VIEWER)) \
-    X(QUERY_VERSION, 19, version, FOR_ALL(VIEWER)) \
+    X(QUERY_SEQUENCE, 2, sequence, FOR(VIEWER)) \
+    X(QUERY_LAMPORT, 16, lamport, FOR(VIEWER)) \
+    X(QUERY_VECTOR, 17, vector, FOR(VIEWER)) \
+    X(QUERY_VECTOR_COMPARE, 18, vector_compare, FOR(VIEWER)) \
+    X(QUERY_VERSION, 19, version, FOR(VIEWER)) \
     X(QUERY_VERSION_COMPARE, 20, version_compare, FOR_ANY(VIEWER)) \
-    X(QUERY_VERSION_HISTORY, 21, version_history, FOR_ALL(VIEWER)) \
+    X(QUERY_VERSION_HISTORY, 21, version_history, FOR(VIEWER)) \
     X(QUERY_TIMESTAMP_COMPARE, 22, timestamp_compare, FOR_ALL(VIEWER)) \
     X(QUERY_TIMESTAMP_EVENTS, 23, timestamp_events, FOR_ALL(VIEWER)) \
     /* names of clocks, versioned objects or sequences */ \
-    X(QUERY_INVENTORY, 71, inventory, FOR_ALL(VIEWER))
+    X(QUERY_INVENTORY, 71, inventory, FOR(VIEWER))
 /* clang-format on */
 
 enum { CLOCK_COMMANDS(ROW_NUMBER) };
 enum { CLOCK_QUERIES(ROW_NUMBER) };
+
+/* The commands that use a sequence, clock or versioned object end with the field `confined`.  The node sets it
+ * if the caller lacks the role for all namespaces, which the shared ones need.  Returns its position; 0: a
+ * command of this type has none. */
+uint32_t command_find_confined(uint32_t type);
 
 /* ---- field positions ---- */
 
@@ -102,6 +107,8 @@ enum {
 };
 enum { INVENTORY_REMOVE_KIND, INVENTORY_REMOVE_NAME, INVENTORY_REMOVE_BY, INVENTORY_REMOVE_REASON };
 #define CLOCKS_MARGIN_MAX UINT64_C(1000000000000000)
+/* Of `after`: a digit and a name.  From LEVEL_NAMESPACE_CLOCKS on, the name may have a namespace as well. */
+#define CLOCKS_SHORT_AFTER_BYTES_MAX (1 + ASSENT_NAME_BYTES_MAX)
 enum { CLOCKS_ADVANCE_MARGIN, CLOCKS_ADVANCE_AFTER, CLOCKS_ADVANCE_BY, CLOCKS_ADVANCE_REASON };
 enum { QUERY_INVENTORY_KIND, QUERY_INVENTORY_PREFIX, QUERY_INVENTORY_AFTER, QUERY_INVENTORY_LIMIT };
 enum { QUERY_SEQUENCE_NAME };

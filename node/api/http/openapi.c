@@ -328,8 +328,8 @@ static void put_common_parameters(struct text *out)
         "422\",\"schema\":{\"type\":\"string\",\"minLength\":1,"
         "\"maxLength\":%d,\"pattern\":\"^[\\\\x21-\\\\x7e]+$\"}},"
         "\"X-Assent-Namespace\":{\"name\":\"X-Assent-Namespace\",\"in\":\"header\",\"description\":\"the "
-        "namespace of transactions, locks, topics, business types and keys, in UTF-8; maxLength counts "
-        "bytes\",\"schema\":{\"type\":\"string\","
+        "namespace of transactions, locks, topics, clocks, business types and keys, in UTF-8; maxLength "
+        "counts bytes\",\"schema\":{\"type\":\"string\","
         "\"maxLength\":%d,\"pattern\":\"^[^\\\\x00-\\\\x1f\\\\x7f]*$\"}}}",
         ASSENT_KEY_BYTES_MAX, NAMESPACE_BYTES_MAX);
 }

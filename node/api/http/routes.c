@@ -380,7 +380,7 @@ SHAPE(app_nodes, "ApplicationNodes", LIST("nodes", app_node));
 SHAPE(heartbeat, "Heartbeat", TEXT("node"), LIVES);
 SHAPE(app_node_removed, "ApplicationNodeRemoved", TEXT("node"));
 
-SHAPE(named, "NamedClock", TEXT("name"), MAYBE(UINT, "value"), MAYBE(BOOL, "moved"));
+SHAPE(named, "NamedClock", TEXT("name"), MAYBE(UINT, "value"), MAYBE(BOOL, "shared"), MAYBE(BOOL, "moved"));
 SHAPE(inventory, "NamedClockPage", LIST("names", named), NEXT);
 SHAPE(advanced, "ClocksAdvanced", UINT("margin"), UINT("sequences"), UINT("lamportClocks"),
       UINT("vectorClocks"), NEXT);

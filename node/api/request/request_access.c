@@ -38,7 +38,7 @@ int request_authorize(struct node *node, struct principal *p, struct assent_byte
     return ASSENT_FORBIDDEN;
 }
 
-static void *mark_authenticated(struct assent_bytes *bytes)
+static void *set_flag(struct assent_bytes *bytes, uint32_t field)
 {
     struct codec_arena arena;
     struct codec_writer yes;
@@ -48,7 +48,7 @@ static void *mark_authenticated(struct assent_bytes *bytes)
     codec_writer_init(&yes);
     codec_bool(&yes, true);
     if (command_decode_committed(&arena, *bytes, &c, NULL, 0) == ASSENT_OK)
-        copy = command_set_field(&c, RESOURCE_PUT_AUTHENTICATED, codec_written(&yes), bytes);
+        copy = command_set_field(&c, field, codec_written(&yes), bytes);
     codec_writer_close(&yes);
     codec_arena_close(&arena);
     return copy;
@@ -58,8 +58,13 @@ void *request_add_caller(const struct principal *p, uint32_t level, struct assen
 {
     if (!p->known)
         return NULL;
-    if (command_type(*bytes) == COMMAND_RESOURCE_PUT)
-        return mark_authenticated(bytes);
+    const uint32_t type = command_type(*bytes), confined = command_find_confined(type);
+    if (type == COMMAND_RESOURCE_PUT)
+        return set_flag(bytes, RESOURCE_PUT_AUTHENTICATED);
+    /* At every level: below LEVEL_NAMESPACE_CLOCKS all clocks are shared, and the field is refused. */
+    if (confined != 0 &&
+        principal_role(p, REACH_CLUSTER, default_namespace) < command_schema(type)->needs.role)
+        return set_flag(bytes, confined);
     return command_name_application(bytes, bytes_of(p->name), level);
 }
 

@@ -13,8 +13,9 @@ struct seal;
 int request_authorize(struct node *node, struct principal *p, struct assent_bytes bytes, bool query,
                       char *why, size_t why_size);
 
-/* Add what a command records of a caller that has logged in: a transaction its application, and a
- * registration that it has a tenant.  `*bytes` may become a copy; gives its memory to free(), else NULL. */
+/* Add what a command records of a caller that has logged in: a transaction its application, a
+ * registration that it has a tenant, and a clock's command that the role is not for all namespaces.  `*bytes`
+ * may become a copy; gives its memory to free(), else NULL. */
 void *request_add_caller(const struct principal *p, uint32_t level, struct assent_bytes *bytes);
 
 /* The namespace that holds the idempotency key of a request that names none and needs none: the default one

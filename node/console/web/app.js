@@ -54,7 +54,7 @@ const pages = {
  * The role for all namespaces without which a page would show only refusals.
  * @type {Record<string, string>}
  */
-const roles = { clocks: "viewer", databases: "operator", identities: "admin" };
+const roles = { databases: "operator", identities: "admin" };
 /**
  * Without a place in the navigation.
  * @type {Record<string, Opens>}

@@ -2,6 +2,7 @@
 import { get, parse, send } from "./api.js";
 import { drawArchiveNote, getAvailable } from "./archive.js";
 import { fill, h } from "./dom.js";
+import { mayAll } from "./me.js";
 import { card, drawCutNote, empty, every, field, goTo, pretty, sentence, shows, table, time } from "./parts.js";
 import { drawPeriod, readPeriod } from "./period.js";
 import { readVector, spacetime } from "./spacetime.js";
@@ -292,23 +293,25 @@ function named() {
 
 /** @type {import("./app.js").Opens} */
 export function clocks(params) {
-    const diagram = space(params),
-        parts = [diagram, versions(), named()];
-    const stop = every(5000, () => parts.forEach((p) => p.load()));
+    /* Events belong to no namespace. */
+    const diagram = mayAll("viewer") ? space(params) : null,
+        objects = versions(),
+        counters = named();
+    const stop = every(5000, () => [diagram, objects, counters].forEach((p) => p?.load()));
     return {
         node: h(
             "div",
             { class: "stack" },
             h("h1", null, t("nav.clocks")),
-            parts[0].node,
+            diagram?.node,
             h(
                 "div",
                 { class: "two even" },
-                h("div", { class: "stack" }, compare(), parts[2].node),
-                parts[1].node,
+                h("div", { class: "stack" }, compare(), counters.node),
+                objects.node,
             ),
         ),
-        update: diagram.update,
+        update: diagram?.update,
         close: stop,
     };
 }

@@ -75,7 +75,7 @@ def the_check_names_all_that_is_missing(old: Cluster, new: Cluster, pg: Postgres
     new.nodes[0].stop()
     new.options += ["--seal-key-file", old.folder / "keys", "--branch-secret", f"http://signed={old.folder}/secret"]
     new.start()
-    expect(move(old, new, "--follow", "--dry-run", "--without", "unused", "--force"), 0, "can move", "these sequences stay")
+    expect(move(old, new, "--follow", "--dry-run", "--without", "unused", "--force"), 0, "can move")
     old.call("DELETE", "/resource/unused")
     old.call("DELETE", "/resource/foreign")
 
@@ -95,7 +95,7 @@ def an_open_transaction_keeps_the_namespace(old: Cluster, new: Cluster, bank: st
 
 def run_page(old: Cluster, new: Cluster) -> None:
     environment = {"PATH": f"{BUILD}/client/ctl:{os.environ['PATH']}", "OLD": old.nodes[0].url, "NEW": new.nodes[0].url,
-                   "NAMESPACE": "shop", "SEQUENCES": "invoices", "ASSENT_CA_FILE": str(old.ca), "ASSENT_TOKEN": old.token}
+                   "NAMESPACE": "shop", "ASSENT_CA_FILE": str(old.ca), "ASSENT_TOKEN": old.token}
     blocks = blocks_of(f"{SOURCES}/docs/how-to/move-a-namespace.md", "move-a-namespace.md")
     assert len(blocks) == 2
     for block in blocks:
@@ -224,17 +224,21 @@ def former_clusters_are_fenced(a: Cluster, b: Cluster, c: Cluster) -> None:
     expect(move(b, c), 0)
     expect(move(a, c, "--sequences", "forgotten"), 0, c.nodes[0].url)
     assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == 6
-    assert a.call("GET", "/clocks/sequence")["names"] == [{"name": "forgotten", "value": 5, "moved": True}]
-    a.call("POST", "/sequence/kept", {}, "bank")
-    expect(move(a, c, "--dry-run", "--force", namespace="bank"), 0, "refuses them to the namespace: kept")
+    assert a.call("GET", "/clocks/sequence", None, "shop")["names"] == [{"name": "forgotten", "value": 5, "moved": True}]
+    # A new cluster gets a shared sequence only with a namespace from an older one.
+    arrival = c.call("GET", "/namespace/move", None, "shop")["arrivalId"]
+    c.call("POST", "/namespace/move", {"step": "open", "id": arrival, "sequences": {"kept": 3}}, "shop")
+    assert c.call("GET", "/clocks/sequence")["names"] == [{"name": "kept", "value": 3, "shared": True}]
+    expect(move(c, a, "--dry-run", "--force", namespace="bank"), 0, "refuses them to the namespace: kept")
     with Cluster(BUILD, backup=a.folder / "backup") as restored:
         expect(move(restored, c), 1, "the source serves it again")
         restored.call("POST", "/transaction/saga", {"xid": "order-2", "steps": [{}]}, "shop")
+        discarded = restored.call("POST", "/sequence/forgotten", {"count": 9}, "shop")["last"]
         expect(move(restored, c, "--force"), 1, "order-2", "--discard")
         expect(move(restored, c, "--force", "--discard"), 0, c.nodes[0].url)
         assert restored.send("POST", "/api/v1/transaction/begin", {}, "shop")[0] == 410
-        assert restored.send("POST", "/api/v1/sequence/forgotten", {}, "bank")[0] == 409
-    assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == 7
+        assert restored.send("POST", "/api/v1/sequence/kept", {}, "bank")[0] == 409
+    assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == discarded + 1
 
 
 def is_closed(cluster: Cluster) -> bool:
@@ -261,7 +265,7 @@ def restored_clusters_are_held_and_repaired(a: Cluster, b: Cluster) -> None:
     for cluster in a, b:
         cluster.ctl("snapshot", "save", str(cluster.folder / "backup"), check=True)
     a.call("POST", "/business/letter/resume", WHY, "shop")
-    expect(move(a, b, "--sequences", "invoices"), 0)
+    expect(move(a, b), 0)
     lost = b.call("POST", "/sequence/invoices", {}, "shop")["first"]
 
     restore_held(b)

@@ -241,9 +241,10 @@ static void a_grant_ends_at_its_namespace(void **state)
                              "for all namespaces"),
                          403);
         assert_int_equal(ask(node, "GET", "/api/v1/events", SHOP, NULL, "viewer for the default"), 403);
+        assert_int_equal(ask(node, "POST", "/api/v1/lamport/tick", SHOP IN_SHOP, "{}", NULL), 200);
         /* what all namespaces share */
-        assert_int_equal(ask(node, "POST", "/api/v1/lamport/tick", SHOP IN_SHOP, "{}", "for all namespaces"),
-                         403);
+        assert_int_equal(
+            ask(node, "POST", "/api/v1/timestamp/event", SHOP IN_SHOP, "{}", "for all namespaces"), 403);
         assert_int_equal(ask(node, "POST", "/api/v1/tso", SHOP IN_SHOP, "{}", NULL), 200);
         assert_int_equal(ask(node, "GET", "/api/dtmsvr/all", SHOP, NULL, "viewer for the default"), 403);
         assert_int_equal(ask(node, "GET", "/api/dtmsvr/all", SHOP IN_SHOP, NULL, NULL), 200);
