@@ -97,17 +97,20 @@ static bool is_own_error(struct assent_bytes error)
     /* clang-format off */
     static const char *const prefixes[] = {
         /* of calls */
-        "Failed to connect to ", "Could not resolve ", "Resolving timed out ", "Connection timed out after ",
-        "Operation timed out after ", "Recv failure: ", "Send failure: ", "Empty reply from server",
-        "SSL certificate ", "TLS connect error", "calls to ", "the URL cannot be called", "the HTTP/2 ",
-        "the response is an HTML page", "the response has a NUL byte", "the response is not that of ",
-        "the response is not one complete JSON", "the response is too large to ", "the work counts as unfinished ",
-        "this node ", "simulated: ", "the broker did not respond ", "RabbitMQ closed the channel",
-        "RabbitMQ rejected the message", "no acknowledgement within ", "acknowledged as failed", "waitFor: ",
+        "Failed to connect to ", "Could not resolve ", "Resolving timed out ",
+        "Connection timed out after ", "Operation timed out after ", "Recv failure: ", "Send failure: ",
+        "Empty reply from server", "SSL certificate ", "TLS connect error", "calls to ",
+        "the URL cannot be called", "the HTTP/2 ", "the response is an HTML page",
+        "the response has a NUL byte", "the response is not that of ",
+        "the response is not one complete JSON", "the response is too large to ",
+        "the work counts as unfinished ", "this node ", "simulated: ", "the broker did not respond ",
+        "RabbitMQ closed the channel", "RabbitMQ rejected the message", "no acknowledgement within ",
+        "acknowledged as failed", "waitFor: ",
         /* why there is an outcome */
-        "an operator has ", "the evidence did not confirm ", "the outcome is that of ", "the caller's local ",
-        "the caller's database ", "a branch has written to ", "the action has succeeded, but its guard row ",
-        "after a failover or restart", "unfinished at a restore", "the lost cluster ", "cancelled after a restore",
+        "an operator has ", "the evidence did not confirm ", "the outcome is that of ",
+        "the caller's local ", "the caller's database ", "a branch has written to ",
+        "the action has succeeded, but its guard row ", "after a failover or restart",
+        "unfinished at a restore", "the lost cluster ", "cancelled after a restore",
         "delivered after a restore", "not delivered after a restore",
         NULL};
     /* clang-format on */
@@ -219,8 +222,8 @@ static bool is_text(const struct codec_node *map, const char *key, const char *t
     return bytes_equal(codec_as_bytes(codec_get(map, key)), bytes_of(text));
 }
 
-/* The rule for the text under `key`.  `parent` is the key of the map itself.  The last error of an outbox table
- * or of the archive is no application's. */
+/* The rule for the text under `key`.  `parent` is the key of the map itself.  The last error of an outbox
+ * table or of the archive is no application's. */
 static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_node *map,
                               struct assent_bytes key)
 {

@@ -17,8 +17,9 @@
 struct assent_bytes conceal_queries(struct assent_bytes text, void *out);
 /* The beginning of an error or a reason, up to the participant's response that it quotes. */
 struct assent_bytes conceal_response(struct assent_bytes text);
-/* The same for the error of a transaction or a branch.  An acknowledgement's error is stored as it came, and a
- * database's may quote a row, so of an error that is not known to be the cluster's own only stars are left. */
+/* The same for the error of a transaction or a branch.  An acknowledgement's error is stored as it came,
+ * and a database's may quote a row, so of an error that is not known to be the cluster's own only stars are
+ * left. */
 struct assent_bytes conceal_error(struct assent_bytes error);
 /* The same for the reason of a decision or suspension, which may end with an error. */
 struct assent_bytes conceal_reason(struct assent_bytes reason);

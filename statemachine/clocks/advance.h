@@ -11,8 +11,8 @@ void advance_note_restore(struct apply *a, int64_t backup_us);
 int advance_check_hold(struct apply *a);
 /* Where a counter continues that CLOCKS_ADVANCE may not have reached.  One without a row is 0. */
 uint64_t advance_lift_counter(struct store_txn *store, uint64_t counter);
-/* Add a margin to one sequence, Lamport clock or vector clock that has moved to a restored cluster, on top of the
- * margins of that cluster's own restores. */
+/* Add a margin to one sequence, Lamport clock or vector clock that has moved to a restored cluster, on top
+ * of the margins of that cluster's own restores. */
 void advance_arrived_counter(struct apply *a, enum store_table table, struct assent_bytes stored,
                              uint64_t margin);
 /* The default margin for a lost period of this length. */

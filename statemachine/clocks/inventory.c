@@ -69,8 +69,8 @@ static bool has_moved(struct apply *a, const struct kind *kind, struct assent_by
     return move_load(a->txn, key_bytes(&owner), a->now_us, &m) && m.status == MOVE_MOVED;
 }
 
-/* The first name at or after `from`: of the namespace's own, or of the shared ones.  It borrows from the store,
- * and is empty if there is none. */
+/* The first name at or after `from`: of the namespace's own, or of the shared ones.  It borrows from the
+ * store, and is empty if there is none. */
 static struct assent_bytes find_name(struct apply *a, const struct kind *kind, bool shared,
                                      struct assent_bytes from)
 {

@@ -5,12 +5,12 @@
  *   ns NAMESPACE_MARK name   it belongs to that namespace.  The default namespace has the mark too
  *   name                     all namespaces share it, because it is older than LEVEL_NAMESPACE_CLOCKS
  *
- * A name means the namespace's own one, or else the shared one, or else a new one of the namespace.  A caller
- * without the role for all namespaces is refused a shared one.  It must not get a new one instead, which would
- * repeat the numbers that it drew while it had that role.
+ * A name means the namespace's own one, or else the shared one, or else a new one of the namespace.  A
+ * caller without the role for all namespaces is refused a shared one.  It must not get a new one instead,
+ * which would repeat the numbers that it drew while it had that role.
  *
- * A restore advances both sorts (advance.h).  A move copies the namespace's own, and the source keeps its copy
- * for a target that is restored.  Nothing is pruned. */
+ * A restore advances both sorts (advance.h).  A move copies the namespace's own, and the source keeps its
+ * copy for a target that is restored.  Nothing is pruned. */
 #ifndef STATEMACHINE_CLOCKS_SCOPE_H
 #define STATEMACHINE_CLOCKS_SCOPE_H
 

@@ -43,8 +43,8 @@ static void write_dot(struct codec_writer *out, struct dot dot)
     codec_uint(out, dot.counter);
 }
 
-/* The node conceals values from a viewer of the namespace.  Those of a shared object also need the role client
- * for all namespaces, which the caller of a command has. */
+/* The node conceals values from a viewer of the namespace.  Those of a shared object also need the role
+ * client for all namespaces, which the caller of a command has. */
 static struct assent_bytes show_value(const struct apply *a, const struct object *o, uint64_t position)
 {
     const struct assent_bytes value = object_value(o, a->txn, position);

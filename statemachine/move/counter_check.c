@@ -254,7 +254,8 @@ static uint64_t load_dropping_epoch(struct store_txn *store, const struct domain
     return store_get(store, STORE_VECTOR_EPOCHS, key_bytes(&k), &row) ? row_take_u64(&row) : 0;
 }
 
-/* Every epoch after the oldest that was not skipped has a record, and records and names lead to each other. */
+/* Every epoch after the oldest that was not skipped has a record, and records and names lead to each
+ * other. */
 static bool has_all_epochs(struct store_txn *store, const struct domain *d)
 {
     struct store_key prefix = {.size = 0};

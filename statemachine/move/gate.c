@@ -105,7 +105,7 @@ static bool is_command_exempt(const struct apply *a)
     case COMMAND_BUSINESS_PAUSE:
     case COMMAND_BUSINESS_RESUME:
         return move_load(a->txn, c->session.ns, a->now_us, &m) && m.status == MOVE_ARRIVING;
-    case COMMAND_INVENTORY_REMOVE: /* also of the copies that a namespace has left, but not during a transfer */
+    case COMMAND_INVENTORY_REMOVE: /* also of the copies that a namespace has left */
         (void)move_load(a->txn, c->session.ns, a->now_us, &m);
         return a->level < LEVEL_NAMESPACE_CLOCKS || m.status == MOVE_MOVED;
     default:

@@ -107,8 +107,8 @@ static void import_lamport(struct apply *a, struct assent_bytes name, struct ass
         raise_lamport(a->txn, lamport_name_default(a, &k), value);
 }
 
-/* Until the head has come, and fits the other rows, the name is refused like one that has stayed at the source.
- * Nothing reads those rows meanwhile, and none is added afterwards. */
+/* Until the head has come, and fits the other rows, the name is refused like one that has stayed at the
+ * source.  Nothing reads those rows meanwhile, and none is added afterwards. */
 static void import_clock_row(struct apply *a, const struct move *m, enum store_table heads,
                              enum store_table table, struct assent_bytes key, struct assent_bytes value)
 {

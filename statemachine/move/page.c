@@ -73,13 +73,8 @@ const struct codec_node *page_decode(struct assent_bytes text, struct assent_byt
 
 enum { CURSOR_NUMBERS = 6, CURSOR_KEYS = 4 };
 #define LIST_NUMBERS(c)                                                                                      \
-    {                                                                                                        \
-        &(c)->stage, &(c)->response_us, &(c)->part, &(c)->head_hash, &(c)->offset, &(c)->row_hash            \
-    }
-#define LIST_KEYS(c)                                                                                         \
-    {                                                                                                        \
-        &(c)->key, &(c)->change, &(c)->xid, &(c)->row                                                        \
-    }
+    {&(c)->stage, &(c)->response_us, &(c)->part, &(c)->head_hash, &(c)->offset, &(c)->row_hash}
+#define LIST_KEYS(c) {&(c)->key, &(c)->change, &(c)->xid, &(c)->row}
 
 void page_write_cursor(const struct page_cursor *cursor, struct assent_bytes ns, uint64_t id,
                        struct codec_writer *out)

@@ -33,7 +33,8 @@ enum record_kind {
     RECORD_LAMPORT,
     RECORD_ELSEWHERE,
     RECORD_END, /* value: the source's largest token, then `former` of struct move */
-    /* From LEVEL_NAMESPACE_CLOCKS on: the namespace's own (clocks/scope.h).  The head is the last row of each. */
+    /* From LEVEL_NAMESPACE_CLOCKS on: the namespace's own (clocks/scope.h).  The head is the last row of
+     * each. */
     RECORD_SEQUENCE,
     RECORD_VECTOR,
     RECORD_VECTOR_EPOCH,

@@ -33,7 +33,7 @@
  *   META   "move/" ns                    -> struct move; absent: it has never moved
  *   META   "move_cursor/" ns             -> where the import continues (move/page.h)
  *   META   "move_margin/" ns             -> what its own counters skip, because a target was lost
- *   META   "move_sequence/" name         -> id of the move, ns.  The shared sequence works only where ns is served
+ *   META   "move_sequence/" name         -> id of the move, ns.  A shared one; it works where ns is served
  *   AUDIT  CHANGE ns 0 time xid          -> nothing: the transaction has ended or changed since `leave`
  *   AUDIT  ELSEWHERE ns 0 table name     -> the cluster in which this sequence or clock has stayed
  *   AUDIT  FRAGMENTS ns 0                -> the beginning of a row that takes several pages */

@@ -88,7 +88,8 @@ void branch_plan_decode(struct assent_bytes row, struct branch_plan *p);
 bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                       struct branch_plan *p);
 /* Of a row larger than `bytes_max`, load only the head, without decompressing the payload: `row_size`,
- * `registered_us`, `timeout_ms`, `name`, `forward`, `url` and `step`.  That is enough for branch_progress_load(). */
+ * `registered_us`, `timeout_ms`, `name`, `forward`, `url` and `step`.  That is enough for
+ * branch_progress_load(). */
 bool branch_plan_load_if_small(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                                size_t bytes_max, struct branch_plan *p);
 static inline bool branch_plan_load_head(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,

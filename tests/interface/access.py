@@ -219,7 +219,8 @@ def test_a_shared_sequence_needs_a_role_for_all_namespaces(w):
     w.cluster.call("POST", "/namespace/import", {"page": page, **move}, "arrived")
     take_step(w.cluster, "open", sequences={"ledger": 7}, **move)
     for method, body in ("POST", {}), ("GET", None):
-        assert [ask(w, role, "arrived", method, "sequence/ledger", body)[0] for role in ("client@arrived", "client")] == [403, 200]
+        for role, status in ("client@arrived", 403), ("client", 200):
+            assert ask(w, role, "arrived", method, "sequence/ledger", body)[0] == status
     native = Native(w.node, jwt("ann", "client@arrived"), "arrived")
     assert "all namespaces share ledger" in native.command(COMMAND_SEQUENCE_NEXT, ["ledger"])
 
@@ -258,7 +259,8 @@ def test_a_viewer_and_the_log_get_no_data(w):
             *(("/transaction/acknowledge", {"xid": xid, "branch": "01", "outcome": xid, "error": f"step {SECRET}: {SECRET}"})
               for xid in ("error", "failure"))):
         w.node.must("POST", path, body, ns)
-    ask(w, "client", ns, "POST", "/api/dtmsvr/submit", {"gid": "dtm", "trans_type": "saga", "wait_result": True, "payloads": ["{}"],
+    ask(w, "client", ns, "POST", "/api/dtmsvr/submit", {"gid": "dtm", "trans_type": "saga", "wait_result": True,
+                                                        "payloads": ["{}"],
                                                         "steps": [{"action": w.url + "/refuse", "compensate": ""}]})
     await_error(w.cluster, "failing", SECRET, ns)
     w.node.must("POST", "/transaction/saga?waitMs=20000",
@@ -294,7 +296,8 @@ def test_a_viewer_verifies_an_audit_log_with_masked_rows(w):
     w.node.must("POST", "/topics/audited", {"url": f"{w.url}/?card={SECRET}"}, "audited")
     w.node.must("DELETE", f"/topics/audited?reason=HTTP+500:+{SECRET}", None, "audited")
     w.node.must("POST", "/transaction/saga", {"xid": "s", "steps": [{"acknowledgeMs": 600_000}]}, "audited")
-    w.node.must("POST", "/transaction/acknowledge", {"xid": "s", "branch": "01", "outcome": "failure", "error": SECRET}, "audited")
+    w.node.must("POST", "/transaction/acknowledge", {"xid": "s", "branch": "01", "outcome": "failure", "error": SECRET},
+                "audited")
     for role, hidden in ("viewer@audited", 3), ("client@audited", None):
         token = w.cluster.write_file("token", jwt("ann", role))
         done = w.cluster.ctl("--token-file", token, "--namespace", "audited", "--json", "audit", "verify", check=True)

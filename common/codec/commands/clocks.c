@@ -4,14 +4,8 @@
 #include "common/codec/commands/fields.h"
 #include "common/codec/values.h"
 
-#define COUNTERS(n, f)                                                                                       \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = ASSENT_VECTOR_MEMBERS_MAX                    \
-    }
-#define DOT(n, f)                                                                                            \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = 1                                            \
-    }
+#define COUNTERS(n, f) {.name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = ASSENT_VECTOR_MEMBERS_MAX}
+#define DOT(n, f)      {.name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = 1}
 static const char confined_name[] = "confined";
 #define CONFINED BOOL(confined_name, FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_NAMESPACE_CLOCKS))
 static const struct field node_register_fields[] = {
@@ -110,13 +104,8 @@ static const struct field version_resolve_fields[] = {
     END,
 };
 #define EVENT_NAME(n, f, a)                                                                                  \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_TEXT, .flags = FIELD_NAME | (f), .max = ASSENT_NAME_BYTES_MAX, .alias = a   \
-    }
-#define EVENT_DATA                                                                                           \
-    {                                                                                                        \
-        .name = "data", .kind = FIELD_JSON, .max = ASSENT_PAYLOAD_BYTES_MAX, .alias = "eventData"            \
-    }
+    {.name = n, .kind = FIELD_TEXT, .flags = FIELD_NAME | (f), .max = ASSENT_NAME_BYTES_MAX, .alias = a}
+#define EVENT_DATA {.name = "data", .kind = FIELD_JSON, .max = ASSENT_PAYLOAD_BYTES_MAX, .alias = "eventData"}
 /* An event without an id gets one made of its position in the log. */
 static const struct field timestamp_event_fields[] = {
     [TIMESTAMP_EVENT_EVENT_ID] = NAME("eventId", 0),

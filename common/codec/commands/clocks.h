@@ -50,9 +50,9 @@
 enum { CLOCK_COMMANDS(ROW_NUMBER) };
 enum { CLOCK_QUERIES(ROW_NUMBER) };
 
-/* The commands that use a sequence, clock or versioned object end with the field `confined`.  The node sets it
- * if the caller lacks the role for all namespaces, which the shared ones need.  Returns its position; 0: a
- * command of this type has none. */
+/* The commands that use a sequence, clock or versioned object end with the field `confined`.  The node sets
+ * it if the caller lacks the role for all namespaces, which the shared ones need.  Returns its position; 0:
+ * a command of this type has none. */
 uint32_t command_find_confined(uint32_t type);
 
 /* ---- field positions ---- */
