@@ -131,6 +131,7 @@ def build_class_path(home, folder, boot, project):
     if not is_current(home / "compiled", digest(*sources) + digest_library()):
         shutil.rmtree(home / "classes", ignore_errors=True)
         subprocess.run(["javac", *(f"-J{option}" for option in QUICK_START), "-proc:none", "-parameters", "-encoding", "UTF-8",
+                        "-Xlint:-removal",  # applications still use RestTemplate, and so do the tests
                         "-cp", jars, "-d", home / "classes",
                         *(adapt_to_boot_4(sources, folder) if is_at_least(boot, "4.0") else sources)], check=True)
         (home / "compiled").write_text(digest(*sources) + digest_library())
