@@ -36,6 +36,10 @@
 #define OWN_ROW   " where namespace = {ns}"
 #define IS_OWNER  "exists (select 1 from " OWNERS OWN_ROW " and owner = {owner})"
 #define MAY_CLAIM "(cluster = {cluster} and restored_us <= {restored})"
+/* A time in the future would lock out the next restore. */
+#define CLAIM_TIME                                                                                           \
+    "least({restored}, {pg:(extract(epoch from clock_timestamp()) * 1000000)::bigint|"                       \
+    "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))})"
 #define IN_ORDER  "{table} o {pg:|force index (next_row) }where state = "
 #define SAME_KEY  "from {table} p {pg:|force index (held_key) }where p.ordering_key = o.ordering_key and "
 #define SIZE(c)   "coalesce(octet_length(" c "), 0)"
@@ -66,14 +70,14 @@
     "from (select 1) one where not exists (select 1 from {table} where false) " conflict "; "                \
     "update " OWNERS " set resource = {resource}, "                                                          \
     "location = coalesce({0}, location), xid_prefix = {prefix}, owner = {owner}, cluster = {cluster}, "      \
-    "restored_us = {restored}" OWN_ROW " and ({#1} or " MAY_CLAIM ")" condition "; "                         \
+    "restored_us = " CLAIM_TIME OWN_ROW " and ({#1} or " MAY_CLAIM ")" condition "; "                        \
     "select case when owner = {owner} then 1 end, table_name from " OWNERS OWN_ROW
 /* A sender that has begun without the cluster holds a shared lock on the row, so a claim that would change
  * nothing must not update it. */
 #define MARIADB_CHECK_CLAIM                                                                                  \
     "set @assent_is_claimed = exists (select 1 from " OWNERS OWN_ROW " and resource = {resource} and "       \
     "location = coalesce({0}, location) and xid_prefix = {prefix} and owner = {owner} and "                  \
-    "cluster = {cluster} and restored_us = {restored}); "
+    "cluster = {cluster}); "
 /* It waits for the transactions that have used the table.  So may `condition`, after the first SET. */
 #define MARIADB_ALTER_IF(condition, change)                                                                  \
     "set lock_wait_timeout = 2, innodb_lock_wait_timeout = 2; set @assent_change = if(" condition ", "       \

@@ -11,6 +11,7 @@
 #include "statemachine/restore_state.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/audit.h"
+#include "statemachine/shared/restores.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
@@ -204,7 +205,8 @@ int clocks_advance(struct apply *a)
     if (after.size > 0 && (after.base[0] < '0' || after.base[0] >= '0' + KIND_NR))
         return refuse(a, ASSENT_INVALID, "after: what `next` of the page before says");
     const uint64_t margin =
-        arg_uint(a->command, CLOCKS_ADVANCE_MARGIN, advance_choose_margin(a, lost.length_us));
+        arg_uint(a->command, CLOCKS_ADVANCE_MARGIN,
+                 advance_choose_margin(a, lost.length_us + restores_measure_clock_gain(a)));
     unsigned kind = after.size > 0 ? (unsigned)(after.base[0] - '0') : 0;
     uint32_t advanced[KIND_NR] = {0};
     struct store_key name, next;

@@ -67,13 +67,19 @@ int64_t restores_find_latest_wall_us(struct store_txn *store)
     return latest_us;
 }
 
-int64_t restores_find_latest_us(struct store_txn *store)
+/* All zero if there was none. */
+static struct restore load_latest(struct store_txn *store)
 {
     struct assent_bytes row = load_row(store);
     struct restore r = {.restored_us = 0};
     while (take_restore(&row, &r))
         ;
-    return r.restored_us;
+    return r;
+}
+
+int64_t restores_find_latest_us(struct store_txn *store)
+{
+    return load_latest(store).restored_us;
 }
 
 int64_t restores_estimate_latest_wall_us(const struct apply *a)
@@ -94,6 +100,14 @@ static struct sm_period bound_restore_time(const struct wall *wall, const struct
         bounds.to_us = MAX(bounds.to_us, r->restored_us + wall->rows[i - 1].apart_us);
     }
     return bounds;
+}
+
+uint64_t restores_measure_clock_gain(const struct apply *a)
+{
+    const struct restore r = load_latest(a->txn);
+    if (a->level < LEVEL_RESTORE_CLOCKS || r.restored_us == 0)
+        return 0;
+    return (uint64_t)(bound_restore_time(a->wall, &r).to_us - r.restored_wall_us);
 }
 
 int64_t restores_find_place(struct store_txn *store, int64_t elapsed_us)

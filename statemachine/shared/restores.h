@@ -29,6 +29,8 @@ int64_t restores_find_latest_wall_us(struct store_txn *store);
 int64_t restores_find_latest_us(struct store_txn *store);
 /* The same by the present wall clock.  It is later by the time for which all nodes have been down since. */
 int64_t restores_estimate_latest_wall_us(const struct apply *a);
+/* The microseconds by which the clock has been set forward since the latest restore, outages included. */
+uint64_t restores_measure_clock_gain(const struct apply *a);
 /* Was the cluster restored at LEVEL_RESTORES or later? */
 bool restores_has_any(struct store_txn *store);
 

@@ -6,6 +6,7 @@ import contextlib
 import http.server
 import json
 import os
+import struct
 import subprocess
 import sys
 import threading
@@ -769,6 +770,22 @@ def find_newer_table(w: World) -> None:
     w.expect("/newer", 1)
 
 
+def check_fast_clock(w: World) -> None:
+    """A restore under a clock that is eight hours ahead does not keep the table from the next restore."""
+    backup, clock = w.cluster.folder / "before-the-fast-clock", w.cluster.folder / "clock"
+    clock.write_bytes(struct.pack("qq", 8 * 3600 * 1000, 0))
+    fast = os.environ | {"LD_PRELOAD": os.path.abspath(f"{w.build}/tests/cluster/libclock_shift.so"), "CLOCK_SHIFT_FILE": str(clock)}
+    w.cluster.ctl("snapshot", "save", str(backup), check=True)
+    w.cluster.nodes[0].stop()
+    for path, env in ("/fast-clock", fast), ("/right-clock", None):
+        with Cluster(w.build, backup=backup, env=env):
+            w.database.execute(w.insert(path, 1))
+            w.expect(path, 1)
+            until(lambda: w.database.execute("select count(*) from assent_outbox") == "0", "the row is deleted")
+    w.cluster.start()
+    w.cluster.ctl("outbox", "claim", "shop", check=True)
+
+
 def check_other_clusters(w: World) -> None:
     """A restored copy takes the table, and sends what the original had not delivered.  A stranger needs `claim`."""
     backup, sent = w.cluster.folder / "backup", w.draw_xid()
@@ -824,7 +841,7 @@ CHECKS = [check_content, check_trace, check_sagas, check_unread_rows,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
           check_locked_owner, check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers, check_encodings,
-          check_claim_after_removal, check_old_snapshot, check_other_clusters]
+          check_claim_after_removal, check_old_snapshot, check_fast_clock, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:

@@ -236,6 +236,16 @@ static void tokens_follow_a_clock_that_was_years_behind(void **state)
     assert_true(take_token(h, 0) < corrected + MINUTE_US);
 }
 
+static void the_margin_covers_the_time_that_a_slow_clock_has_hidden(void **state)
+{
+    struct sm_harness *h = *state;
+    h->walled = true;
+    begin_incarnation(h, 2);
+    h->apart_us = 10 * MINUTE_US;
+    run(h, COMMAND_CLOCKS_ADVANCE, "{}");
+    assert_true(sm_uint(h, "margin") > UINT64_C(600) * 10000);
+}
+
 static void a_fast_clock_hides_no_later_audit_row(void **state)
 {
     static struct sm_lookup lookup;
@@ -343,6 +353,7 @@ int main(void)
                                         sm_harness_teardown),
         TEST(tokens_grow_through_a_restore_with_a_wrong_clock),
         TEST(tokens_follow_a_clock_that_was_years_behind),
+        TEST(the_margin_covers_the_time_that_a_slow_clock_has_hidden),
         TEST(a_fast_clock_hides_no_later_audit_row),
         TEST(the_outcomes_of_the_archive_count),
         TEST(an_acknowledgement_voids_the_proof_of_the_archive),
