@@ -40,9 +40,9 @@
 #define CLAIM_TIME                                                                                           \
     "least({restored}, {pg:(extract(epoch from clock_timestamp()) * 1000000)::bigint|"                       \
     "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))})"
-#define IN_ORDER  "{table} o {pg:|force index (next_row) }where state = "
-#define SAME_KEY  "from {table} p {pg:|force index (held_key) }where p.ordering_key = o.ordering_key and "
-#define SIZE(c)   "coalesce(octet_length(" c "), 0)"
+#define IN_ORDER "{table} o {pg:|force index (next_row) }where state = "
+#define SAME_KEY "from {table} p {pg:|force index (held_key) }where p.ordering_key = o.ordering_key and "
+#define SIZE(c)  "coalesce(octet_length(" c "), 0)"
 #define AGE_MS                                                                                               \
     "{pg:(extract(epoch from clock_timestamp() - created_at) * 1000)::bigint|"                               \
     "timestampdiff(microsecond, created_at, utc_timestamp(6)) div 1000}"

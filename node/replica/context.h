@@ -117,8 +117,8 @@ struct node {
     struct seal_watch seal_watch;
     struct databases *databases;
     struct brokers *brokers;
-    struct resource_call *resource_calls;      /* under way; NULL: none */
-    struct resource_left *resource_left;       /* of resource_call.c; NULL: nothing */
+    struct resource_call *resource_calls; /* under way; NULL: none */
+    struct resource_left *resource_left;  /* of resource_call.c; NULL: nothing */
     struct manager_calls *manager_calls;
     struct requests *requests; /* these and the following are never NULL */
     struct http_requests *http_requests;
