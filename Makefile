@@ -177,10 +177,12 @@ figures: ## measure all figures of docs/reference/performance.md (100 minutes on
 	@$(call progress,release) assentd assentctl assent-demo assent-bench failover-probe
 	@tests/bench/figures.py $(RELEASE) $(PARTS) $(addprefix --seconds ,$(BENCH_SECONDS))
 
-bench: bench/$(or $(PART),targets) ## measure short loads against their targets (minutes, on an idle machine; PART= selects another benchmark)
+bench: bench/$(or $(PART),requests) ## measure the short loads of make figures (minutes, on an idle machine; PART= selects another benchmark)
 
-bench/targets: build
-	@$(RELEASE)/tests/bench/assent-bench all
+bench/requests: setup
+	@$(call preset,release)
+	@$(call progress,release) assentd assent-bench
+	@tests/bench/figures.py $(RELEASE) requests
 
 bench/peers: build
 	@$(RELEASE)/tests/bench/assent-bench peers $(addprefix --dtm ,$(DTM))

@@ -107,18 +107,13 @@ void bench_print(const struct bench_options *o, const char *what, const struct b
 /* ---- command line ---- */
 
 static const char usage[] =
-    "usage: assent-bench http|native|tso|txn|backlog|listing|failover|idle|transactions|databases|"
-    "participants|brokers|compare|peers|steady|capacity|scale-out|all [options]\n"
+    "usage: assent-bench http|native|tso|txn|idle|databases|participants|brokers|compare|peers|steady|"
+    "capacity|scale-out [options]\n"
     "  http      HTTP/1.1 keep-alive load on --endpoints (HTTP addresses)\n"
     "  native    pipelined commands on --endpoints (native addresses)\n"
     "  tso       strict timestamps through libassent on --endpoints (native addresses)\n"
     "  txn       whole transactions of --op against a participant\n"
-    "  backlog   --transactions due at once for a participant that is down, and then back; others beside "
-    "them\n"
-    "  listing   pages by status among --transactions finished ones\n"
-    "  failover  start a cluster, kill -9 its leader --kills times, time to the first write elsewhere\n"
     "  idle      start a cluster, resident memory of its nodes after --duration of silence\n"
-    "  transactions  the rows of `all` that are about transactions\n"
     "  databases     transfers between a private PostgreSQL and MariaDB, beside their own two-phase "
     "commits;\n"
     "                what a dead application leaves; AT mode.  32 connections\n"
@@ -129,7 +124,6 @@ static const char usage[] =
     "  steady    a constant rate of sagas with an archive in a private PostgreSQL\n"
     "  capacity  the leader's figure of used capacity at several shares of the saturated rate\n"
     "  scale-out sagas on two clusters beside one, each cluster limited to --share (0.5) of a CPU\n"
-    "  all       start a cluster and print the table of figures with targets, --runs each\n"
     "http, native, tso and txn start a cluster of their own when --endpoints is not given; for txn this is\n"
     "the leader alone.\n"
     "  --endpoints LIST   host:port,host:port (loopback only); the leader is found among them\n"
@@ -145,7 +139,7 @@ static const char usage[] =
     "  --count N          timestamps per call (tso); default 1\n"
     "  --duration S       seconds measured, default 5; steady: 1800\n"
     "  --warmup S         seconds before that, default 1\n"
-    "  --transactions N   backlog 100000, listing 1000000; txn: end after so many\n"
+    "  --transactions N   txn: end after so many\n"
     "                     steady: stored for history, archived for lookups; 3000000\n"
     "  --part LIST        steady: some of load,cpu,lookups (the default), and state,history,events\n"
     "                     capacity: some of shared (no limits), quota (--share, 0.3, for each node) and\n"
@@ -156,7 +150,6 @@ static const char usage[] =
     "  --share S          databases: each of both servers gets so much of one CPU, as if it had a\n"
     "                     machine of its own; peers: so do our nodes together, and each server of DTM with\n"
     "                     its store (0.05 to 1; needs control groups); default: no limit\n"
-    "  --kills N          default 20\n"
     "  --runs N           default 3\n"
     "  --assentd PATH     program of local clusters; default: beside this one in the build directory\n"
     "  --tls              a local cluster with TLS on all links (http, native, txn)\n"
@@ -177,7 +170,6 @@ enum {
     OPT_COUNT,
     OPT_DURATION,
     OPT_WARMUP,
-    OPT_KILLS,
     OPT_TRANSACTIONS,
     OPT_PART,
     OPT_RATE,
@@ -212,7 +204,6 @@ static const struct option options[] = {
     {"payload", required_argument, NULL, OPT_PAYLOAD},
     {"retention", required_argument, NULL, OPT_RETENTION},
     {"share", required_argument, NULL, OPT_SHARE},
-    {"kills", required_argument, NULL, OPT_KILLS},
     {"runs", required_argument, NULL, OPT_RUNS},
     {"assentd", required_argument, NULL, OPT_ASSENTD},
     {"tls", no_argument, NULL, OPT_TLS},
@@ -285,9 +276,6 @@ static void parse(struct bench_options *o, int argc, char **argv)
             break;
         case OPT_SHARE:
             o->share = number("share", optarg, 0.05, 1);
-            break;
-        case OPT_KILLS:
-            o->kills = (uint32_t)number("kills", optarg, 1, BENCH_KILLS_MAX);
             break;
         case OPT_RUNS:
             o->runs = (uint32_t)number("runs", optarg, 1, BENCH_RUNS_MAX);
@@ -365,56 +353,19 @@ static int run_txn(struct bench_options *o)
     return t.r.errors == 0 && shared ? 0 : 1;
 }
 
-static int run_backlog(struct bench_options *o)
-{
-    static struct backlog_result b;
-    struct bench_cluster *c = bench_cluster_start(o);
-    o->transactions = o->transactions != 0 ? o->transactions : 100000;
-    bench_backlog(o, c, &b);
-    bench_print(o, "beside it, down", &b.beside_down);
-    bench_print(o, "beside it, back", &b.beside_back);
-    printf(o->json
-               ? "{\"bench\":\"backlog\",\"transactions\":%u,\"acceptedPerSecond\":%.0f,\"workedOffS\":%.1f,"
-                 "\"residentBytes\":%llu,\"anonymousBytes\":%llu,\"left\":%llu}\n"
-               : "backlog of %u: accepted at %.0f/s, worked off %.1f s after the participant's return; "
-                 "leader %llu "
-                 "bytes resident, %llu of them not mapped from files; %llu left\n",
-           o->transactions, b.accepted_per_second, b.worked_off_s, (unsigned long long)b.resident,
-           (unsigned long long)b.anonymous, (unsigned long long)b.left);
-    bench_cluster_stop(c);
-    return b.left == 0 && b.beside_down.errors + b.beside_back.errors == 0 ? 0 : 1;
-}
-
-static int run_listing(struct bench_options *o)
-{
-    static struct txn_result filled;
-    double worst_ms;
-    struct bench_cluster *c = bench_cluster_start(o);
-    o->transactions = o->transactions != 0 ? o->transactions : 1000000;
-    double ms = bench_listing(o, c, &filled, &worst_ms);
-    printf(o->json ? "{\"bench\":\"listing\",\"transactions\":%u,\"pageMs\":%.3f,\"worstMs\":%.3f,"
-                     "\"filledPerSecond\":%.0f}\n"
-                   : "listing among %u finished: %.3f ms a page, %.3f ms the worst; filled at %.0f/s\n",
-           o->transactions, ms, worst_ms, filled.r.per_second);
-    bench_cluster_stop(c);
-    return ms > 0 ? 0 : 1;
-}
-
-static int run_failover(const struct bench_options *o)
-{
-    static struct bench_result r;
-    struct bench_cluster *c = bench_cluster_start(o);
-    bench_failover(o, c, &r);
-    bench_print(o, "failover", &r);
-    bench_cluster_stop(c);
-    return r.errors == 0 ? 0 : 1;
-}
-
+/* The largest resident memory of the nodes after `o->seconds` without any request. */
 static int run_idle(const struct bench_options *o)
 {
-    uint64_t anonymous;
+    uint64_t resident = 0, anonymous = 0;
     struct bench_cluster *c = bench_cluster_start(o);
-    uint64_t resident = bench_idle(o, c, &anonymous);
+    bench_sleep_ms((uint32_t)(o->seconds * 1000));
+    for (int i = 0; i < BENCH_NODES; i++) {
+        uint64_t own, all = cluster_resident(c, i, &own);
+        if (all > resident) {
+            resident = all;
+            anonymous = own;
+        }
+    }
     printf(o->json ? "{\"bench\":\"idle\",\"residentBytes\":%llu,\"anonymousBytes\":%llu}\n"
                    : "idle: %llu bytes resident in the largest node, %llu of them not mapped from files\n",
            (unsigned long long)resident, (unsigned long long)anonymous);
@@ -426,7 +377,6 @@ int main(int argc, char **argv)
 {
     struct bench_options o = {.pipeline = 1024,
                               .count = 1,
-                              .kills = 20,
                               .runs = 3,
                               .warmup_seconds = 1,
                               .rate = 1200,
@@ -451,18 +401,10 @@ int main(int argc, char **argv)
         run_load(&o, command, true, bench_tso);
     } else if (strcmp(command, "txn") == 0) {
         rc = run_txn(&o);
-    } else if (strcmp(command, "backlog") == 0) {
-        rc = run_backlog(&o);
-    } else if (strcmp(command, "listing") == 0) {
-        rc = run_listing(&o);
-    } else if (strcmp(command, "failover") == 0) {
-        rc = run_failover(&o);
     } else if (strcmp(command, "idle") == 0) {
         rc = run_idle(&o);
-    } else if (strcmp(command, "transactions") == 0) {
-        rc = bench_transactions(&o) ? 0 : 1;
     } else if (databases) {
-        bench_head(&o, "transfers between a PostgreSQL and a MariaDB", false);
+        bench_head(&o, "transfers between a PostgreSQL and a MariaDB");
         rc = bench_databases(&o) ? 0 : 1;
     } else if (strcmp(command, "participants") == 0) {
         rc = bench_participants(&o) ? 0 : 1;
@@ -471,10 +413,10 @@ int main(int argc, char **argv)
     } else if (strcmp(command, "compare") == 0) {
         if (o.than == NULL)
             bench_die("name the other build's assentd with --than");
-        bench_head(&o, "sagas with two calls, by turns", true);
+        bench_head(&o, "sagas with two calls, by turns");
         rc = bench_compare(&o) ? 0 : 1;
     } else if (strcmp(command, "peers") == 0) {
-        bench_head(&o, "by turns; sagas by 32 clients", false);
+        bench_head(&o, "by turns; sagas by 32 clients");
         rc = bench_peers(&o) ? 0 : 1;
     } else if (strcmp(command, "steady") == 0) {
         rc = bench_steady(&o) ? 0 : 1;
@@ -482,8 +424,6 @@ int main(int argc, char **argv)
         rc = bench_capacity(&o) ? 0 : 1;
     } else if (strcmp(command, "scale-out") == 0) {
         rc = bench_scale_out(&o) ? 0 : 1;
-    } else if (strcmp(command, "all") == 0) {
-        rc = bench_all(&o) ? 0 : 1;
     } else {
         fputs(usage, stderr);
         rc = 2;

@@ -14,7 +14,6 @@
 #define BENCH_PIPELINE_MAX    65536
 #define BENCH_SECONDS_MAX     86400
 #define BENCH_PAYLOAD_MAX     8192
-#define BENCH_KILLS_MAX       1000
 #define BENCH_RUNS_MAX        25
 #define BENCH_NODES           3
 #define BENCH_CLUSTERS_MAX    2
@@ -41,8 +40,8 @@ struct bench_options {
     uint32_t dtms;
     const char *kafka;  /* of brokers: host:port */
     const char *target; /* of the op message-keyed: the URL of its step; NULL: the participant */
-    uint32_t connections, pipeline, count, kills, runs;
-    uint32_t transactions; /* of txn: end after so many, 0: by time; of backlog and listing: how many */
+    uint32_t connections, pipeline, count, runs;
+    uint32_t transactions; /* of txn: end after so many, 0: by time */
     uint32_t types;        /* of txn: how many different values stand in for GID; 0: a new one each time */
     const char *parts;     /* of steady: a list with commas; NULL: all */
     uint32_t rate, payload_bytes, retention_seconds; /* of steady */
@@ -234,25 +233,6 @@ void bench_txn_print(const struct bench_options *o, const struct txn_result *t);
  * share them. */
 void bench_txn_limits(const char *op, double *entries, double *commands);
 
-/* Transactions that wait for a participant which is down, due all the time, and others
- * beside them. */
-struct backlog_result {
-    double accepted_per_second;
-    double worked_off_s;                          /* from the participant's return to the last one's end */
-    struct bench_result beside_down, beside_back; /* the others, while it is down and after it came back */
-    uint64_t resident, anonymous;                 /* of the leader at its largest */
-    uint64_t left;                                /* not finished when patience ended */
-};
-/* `o->transactions` of them. */
-void bench_backlog(const struct bench_options *o, struct bench_cluster *c, struct backlog_result *out);
-/* Median time of a first page of that status, which has `want` rows; the worst of all goes
- * to `worst_ms`. */
-double bench_pages(struct bench_cluster *c, const char *status, uint32_t want, double *worst_ms);
-/* Median time of a page by status among `o->transactions` finished ones, the slower of two
- * statuses: of all of them, of none. */
-double bench_listing(const struct bench_options *o, struct bench_cluster *c, struct txn_result *filled,
-                     double *worst_ms);
-
 /* ---- the peer ---- */
 
 /* Three etcd members on free loopback ports, when the program is installed. */
@@ -262,30 +242,18 @@ bool etcd_installed(void);
 bool etcd_start(struct bench_address *leader);
 void etcd_stop(void);
 
-/* Ask all nodes but the `dead` one (-1: all) at once for a write, until one has acknowledged it;
- * false: none did by `until`. */
-bool bench_first_write(struct bench_cluster *c, int dead, uint64_t until);
-/* Time from SIGKILL of the leader to the first write that another node acknowledged,
- * `o->kills` times. */
-void bench_failover(const struct bench_options *o, struct bench_cluster *c, struct bench_result *r);
-/* Largest resident memory of the three nodes after `o->seconds` without any request. */
-uint64_t bench_idle(const struct bench_options *o, struct bench_cluster *c, uint64_t *anonymous);
-
 /* ---- the table of figures ---- */
 
 void bench_print_machine(void);
 /* What is measured, how often, and the names of the columns.  `how`: of the load. */
-void bench_head(const struct bench_options *o, const char *how, bool has_targets);
-/* False: the target was missed, or there were errors. */
-bool bench_row(const struct bench_options *o, const char *what, double measured, double target, bool at_most,
-               const char *unit, uint64_t errors);
-/* A figure without a target.  False: there were errors. */
+void bench_head(const struct bench_options *o, const char *how);
+/* One figure.  False: there were errors. */
 bool bench_plain_row(const struct bench_options *o, const char *what, double measured, const char *unit,
                      uint64_t errors, const char *note);
 /* Sorts the values. */
 double bench_median(double *values, uint32_t n);
 
-/* What a saga with two calls costs this build and o->than; false: a target was missed. */
+/* What a saga with two calls costs this build and o->than; false: there were errors. */
 bool bench_compare(const struct bench_options *o);
 /* Take "host:port,pid,pid..." apart; dies unless it is on loopback and the processes exist. */
 void bench_peer_take(const char *text, struct bench_peer *out);
@@ -295,12 +263,8 @@ bool bench_peers(const struct bench_options *o);
 bool bench_participants(const struct bench_options *o);
 /* Messages to Kafka beside HTTP; with `o->transactions`, a backlog of so many.  False: likewise. */
 bool bench_brokers(const struct bench_options *o);
-/* The table of figures; false: a target was missed. */
-bool bench_all(const struct bench_options *o);
-/* Print only the rows of the table that are about transactions. */
-bool bench_transactions(const struct bench_options *o);
-/* Print only those about transactions between databases, which it starts itself.  True also if
- * they are not installed; a sentence says so. */
+/* Transfers between databases, which it starts itself.  True also if they are not installed; a sentence
+ * says so. */
 bool bench_databases(const struct bench_options *o);
 /* A constant load with an archive in PostgreSQL, and what grows with history; false: there were errors. */
 bool bench_steady(const struct bench_options *o);

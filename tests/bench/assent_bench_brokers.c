@@ -141,7 +141,7 @@ bool bench_brokers(const struct bench_options *o)
     struct bench_address addresses[BENCH_ENDPOINTS_MAX];
     if (o->kafka == NULL || bench_addresses(o->kafka, addresses) != 1)
         bench_die("name one Kafka broker with --kafka; tests/bench/kafka.py starts one");
-    bench_head(o, "messages with 1,000 ordering keys, by turns", false);
+    bench_head(o, "messages with 1,000 ordering keys, by turns");
     struct bench_cluster *c = bench_cluster_start(o);
     struct participant *p = participant_new();
     participant_up(p);

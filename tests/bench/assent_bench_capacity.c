@@ -225,7 +225,7 @@ bool bench_scale_out(const struct bench_options *o)
             bench_share_take(&shares[i], clusters[i]->cluster.nodes[k].pid);
         loads[i] = describe_load(o, clusters[i], p, false);
     }
-    bench_head(o, "sagas on the first cluster, on both, and on the second", false);
+    bench_head(o, "sagas on the first cluster, on both, and on the second");
     for (uint32_t run = 0; run < o->runs; run++) {
         const double first = run_step(o, &loads[0], 1, 0).rate;
         two[run] = run_step(o, loads, 2, 0).rate;

@@ -261,7 +261,7 @@ bool bench_participants(const struct bench_options *o)
         if (o->op != NULL && strcmp(o->op, rows[i].name) != 0)
             continue;
         if (!known)
-            bench_head(o, "sagas of two steps; default options", false);
+            bench_head(o, "sagas of two steps; default options");
         known = true;
         good &= rows[i].measure(o);
     }

@@ -19,21 +19,6 @@ double bench_median(double *values, uint32_t n)
     return n % 2 != 0 ? values[n / 2] : (values[n / 2 - 1] + values[n / 2]) / 2;
 }
 
-bool bench_row(const struct bench_options *o, const char *what, double measured, double target, bool at_most,
-               const char *unit, uint64_t errors)
-{
-    bool good = (at_most ? measured <= target : measured >= target) && errors == 0;
-    if (o->json) {
-        printf(
-            "{\"figure\":\"%s\",\"unit\":\"%s\",\"target\":%g,\"measured\":%g,\"errors\":%llu,\"met\":%s}\n",
-            what, unit, target, measured, (unsigned long long)errors, good ? "true" : "false");
-    } else {
-        printf("| %-36s | %s %10.6g %-6s | %12.6g | %6llu | %-6s |\n", what, at_most ? "<=" : ">=", target,
-               unit, measured, (unsigned long long)errors, good ? "yes" : "NO");
-    }
-    return good;
-}
-
 bool bench_plain_row(const struct bench_options *o, const char *what, double measured, const char *unit,
                      uint64_t errors, const char *note)
 {
@@ -62,14 +47,13 @@ void bench_print_machine(void)
            sysconf(_SC_NPROCESSORS_ONLN), model, kernel.sysname, kernel.release);
 }
 
-void bench_head(const struct bench_options *o, const char *how, bool has_targets)
+void bench_head(const struct bench_options *o, const char *how)
 {
     if (o->json)
         return;
     bench_print_machine();
     printf("%u runs of %g s each, medians; default durability; %s\n\n", o->runs, o->seconds, how);
-    printf("| figure                               | %-20s |     measured | errors | %-6s |\n",
-           has_targets ? "target" : "unit", has_targets ? "met" : "");
+    printf("| %-36s | %-20s |     measured | errors | %-6s |\n", "figure", "unit", "");
     printf(
         "|--------------------------------------|----------------------|--------------|--------|--------|\n");
 }

@@ -42,11 +42,6 @@ static const struct mode {
      "1c\",\"payload\":{\"amount\":30}},{\"actionUrl\":" URL "2\",\"compensateUrl\":" URL
      "2c\",\"payload\":{\"amount\":30}}]}",
      NULL, 2, 1.1, 1.5},
-    /* of the backlog: due again every second, and finished for the load when it is accepted */
-    {"saga-submit", "SAGA", "/api/v1/transaction/saga",
-     "{\"retryBaseMs\":1000,\"retryCapMs\":1000,\"businessType\":\"backlog\",\"steps\":[{\"actionUrl\":" URL
-     "1\",\"compensateUrl\":" URL "1c\",\"payload\":{\"amount\":30}}]}",
-     NULL, 0, 1.1, 1.5},
     {"saga-empty", "SAGA", "/api/v1/transaction/saga",
      "{\"steps\":[{\"payload\":{\"amount\":30}},{\"payload\":{\"amount\":30}}]}", NULL, 0, 1.1, 1.5},
     {"message", "MESSAGE", "/api/v1/transaction/message",
@@ -344,7 +339,7 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
                      .finished_max = o->transactions,
                      .gid = bench_now(),
                      .gids = o->types};
-    l.submit_only = strcmp(l.mode->name, "saga-submit") == 0 || strcmp(l.mode->name, "message-keyed") == 0;
+    l.submit_only = strcmp(l.mode->name, "message-keyed") == 0;
     int leader = c != NULL ? bench_cluster_leader(c, 10000) : 0;
     if (leader < 0)
         bench_die("no leader");
