@@ -341,11 +341,10 @@ static int run_txn(struct bench_options *o)
     static struct txn_result t;
     o->op = o->op != NULL ? o->op : "saga";
     struct bench_cluster *c = o->endpoints == NULL ? bench_cluster_start(o) : NULL;
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     bench_txn(o, c, p, &t);
     bench_txn_print(o, &t);
-    participant_free(p);
+    participant_stop(p);
     bench_cluster_stop(c);
     double entries, commands;
     bench_txn_limits(o->op, &entries, &commands);

@@ -1,7 +1,7 @@
 # Figures of a running cluster, for figures.py.  Never a timed test.
 add_executable(assent-bench assent_bench.c assent_bench_http.c assent_bench_native.c assent_bench_tso.c
     assent_bench_cluster.c assent_bench_etcd.c
-    assent_bench_participant.c assent_bench_txn.c assent_bench_cost.c
+    assent_bench_loop.c assent_bench_txn.c assent_bench_cost.c
     assent_bench_table.c assent_bench_threads.c assent_bench_tls.c assent_bench_peers.c assent_bench_share.c
     assent_bench_brokers.c assent_bench_participants.c assent_bench_sagas.c assent_bench_service.c
     assent_bench_capacity.c assent_bench_steady_load.c)

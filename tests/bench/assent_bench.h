@@ -154,21 +154,33 @@ bool cluster_wait_ready(struct bench_cluster *c, int node, uint32_t wait_ms);
 /* Resident memory of a node in bytes, all and without mapped files. */
 uint64_t cluster_resident(const struct bench_cluster *c, int node, uint64_t *anonymous);
 
-/* ---- a participant: a process of its own that answers every call with an empty 200 ---- */
+/* ---- the participant ---- */
 
-struct participant;
-/* Choose its address; it is down. */
-struct participant *participant_new(void);
-void participant_up(struct participant *p);
-/* Kill it; who calls is refused the connection. */
-void participant_down(struct participant *p);
-void participant_free(struct participant *p);
-const char *participant_address(const struct participant *p);
-pid_t participant_pid(const struct participant *p);
-/* Calls it has answered. */
-uint64_t participant_calls(const struct participant *p);
-/* Bytes of the first HTTP message in the terminated `text`; 0: it is not complete. */
-size_t bench_request_size(const char *text, size_t have);
+/* A process of its own that serves HTTP, HTTPS and gRPC.  The first segment of the path selects its
+ * behaviour, and with any other it responds at once with an empty 200:
+ *
+ *   bench.Steady    responds after PARTICIPANT_STEADY_MS
+ *   bench.Slow      after 2 to 5 s
+ *   bench.Limited   as bench.Steady for PARTICIPANT_LIMITED_CALLS at a time; 503 to the others */
+
+#define PARTICIPANT_STEADY_MS     200
+#define PARTICIPANT_LIMITED_CALLS 20
+
+enum participant_protocol { PARTICIPANT_HTTP, PARTICIPANT_HTTPS, PARTICIPANT_GRPC, PARTICIPANT_PROTOCOL_NR };
+
+/* In memory that both processes share. */
+struct participant {
+    pid_t pid;
+    char urls[PARTICIPANT_PROTOCOL_NR][80]; /* "https://127.0.0.1:port" */
+    const char *address;                    /* host:port of HTTP */
+    _Atomic uint64_t answered, shed, connections;
+    _Atomic uint64_t pending, pending_max; /* calls that wait for their answer */
+};
+
+/* The authority of its certificate. */
+const char *participant_ca_file(void);
+struct participant *participant_start(void);
+void participant_stop(struct participant *p);
 
 /* ---- transactions: from the first request to the answer that says COMMITTED ---- */
 

@@ -143,10 +143,9 @@ bool bench_brokers(const struct bench_options *o)
         bench_die("name one Kafka broker with --kafka; tests/bench/kafka.py starts one");
     bench_head(o, "messages with 1,000 ordering keys, by turns");
     struct bench_cluster *c = bench_cluster_start(o);
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     const bool met = o->transactions > 0 ? drain_backlog(o, c, p) : compare_rates(o, c, p);
-    participant_free(p);
+    participant_stop(p);
     bench_cluster_stop(c);
     return met;
 }

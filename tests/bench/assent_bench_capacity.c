@@ -109,7 +109,7 @@ static struct steady_load_options describe_load(const struct bench_options *o, s
                                                 const struct participant *p, bool ticks)
 {
     return (struct steady_load_options){.address = c->nodes[find_leader(c)].http.text,
-                                        .participant = participant_address(p),
+                                        .participant = p->address,
                                         .count = UINT32_MAX,
                                         .payload_bytes = o->payload_bytes,
                                         .keys = !ticks,
@@ -169,8 +169,7 @@ static bool calibrate(const struct bench_options *o, const char *part, bool tick
     /* Two followers and the load would fill one other CPU before the leader's loop fills its own. */
     options.single_node = own_core && !ticks && CPU_COUNT(&rest) < 3;
     struct bench_cluster *c = bench_cluster_start(&options);
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     if (own_core)
         set_cpus(c->cluster.nodes[find_leader(c)].pid, &first);
     for (uint32_t i = 0; i < c->cluster.n && strcmp(part, "quota") == 0; i++) {
@@ -181,7 +180,7 @@ static bool calibrate(const struct bench_options *o, const char *part, bool tick
     printf("%s, %s, %s\n", part, ticks ? "ticks" : "sagas", options.single_node ? "one node" : "three nodes");
     struct steady_load_options load = describe_load(o, c, p, ticks);
     const bool met = sweep_rates(o, &load);
-    participant_free(p);
+    participant_stop(p);
     bench_cluster_stop(c);
     remove_shares();
     set_cpus(0, &all);
@@ -214,8 +213,7 @@ bool bench_scale_out(const struct bench_options *o)
     struct bench_cluster *clusters[2];
     struct steady_load_options loads[2];
     double one[BENCH_RUNS_MAX], two[BENCH_RUNS_MAX], ratios[BENCH_RUNS_MAX];
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     atexit(remove_shares);
     for (int i = 0; i < 2; i++) {
         clusters[i] = bench_cluster_start(o);
@@ -232,7 +230,7 @@ bool bench_scale_out(const struct bench_options *o)
         one[run] = (first + run_step(o, &loads[1], 1, 0).rate) / 2;
         ratios[run] = two[run] / one[run];
     }
-    participant_free(p);
+    participant_stop(p);
     for (int i = 0; i < 2; i++)
         bench_cluster_stop(clusters[i]);
     bench_plain_row(o, "one cluster", bench_median(one, o->runs), "/s", 0, "");

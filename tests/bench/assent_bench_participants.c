@@ -1,6 +1,6 @@
 /* `assent-bench participants`: sagas against participants that take time, use TLS or gRPC, or are overloaded.
  * Each run has a new cluster with default options. */
-#include "assent_bench_service.h"
+#include "assent_bench_sagas.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -22,7 +22,7 @@
 
 struct run {
     struct bench_options options;
-    struct service service;
+    struct participant *participant;
     struct bench_cluster *cluster;
     int leader;
     const char *address; /* of the leader */
@@ -32,8 +32,8 @@ static void start_run(struct run *r, const struct bench_options *o, const char *
 {
     r->options = *o;
     r->options.assentd = assentd;
-    r->options.ca_file = service_ca_file();
-    service_start(&r->service);
+    r->options.ca_file = participant_ca_file();
+    r->participant = participant_start();
     r->cluster = bench_cluster_start(&r->options);
     r->leader = bench_cluster_leader(r->cluster, 10000);
     if (r->leader < 0)
@@ -43,7 +43,7 @@ static void start_run(struct run *r, const struct bench_options *o, const char *
 
 static void stop_run(struct run *r)
 {
-    service_stop(&r->service);
+    participant_stop(r->participant);
     bench_cluster_stop(r->cluster);
 }
 
@@ -52,17 +52,18 @@ static double read_metric(const struct run *r, const char *name)
     return bench_read_metric(r->address, name);
 }
 
-static struct saga_load *open_load(const struct run *r, enum service_protocol protocol,
+static struct saga_load *open_load(const struct run *r, enum participant_protocol protocol,
                                    struct saga_load_options load)
 {
-    load.url = r->service.urls[protocol];
-    return saga_load_open(r->address, &load);
+    load.url = r->participant->urls[protocol];
+    return saga_load_open(&r->cluster->nodes[r->leader].http, &load);
 }
 
 /* Sagas a second; adds failed requests and failed calls to `errors`.  The rate follows from the mean latency
  * (Little's law), because clients that move in step would make a count depend on where the interval ends. */
-static double measure_rate(const struct bench_options *o, const char *assentd, enum service_protocol protocol,
-                           struct saga_load_options options, double warmup_s, uint64_t *errors)
+static double measure_rate(const struct bench_options *o, const char *assentd,
+                           enum participant_protocol protocol, struct saga_load_options options,
+                           double warmup_s, uint64_t *errors)
 {
     struct saga_load_result warmup = {0}, measured = {0};
     struct run r;
@@ -78,7 +79,7 @@ static double measure_rate(const struct bench_options *o, const char *assentd, e
                options.clients * 1e9 * (double)measured.done / (double)MAX(measured.latency_sum_ns, 1));
 }
 
-static bool measure_steady(const struct bench_options *o, enum service_protocol protocol)
+static bool measure_steady(const struct bench_options *o, enum participant_protocol protocol)
 {
     static const char *const names[] = {"400 clients, 2 x 200 ms, HTTP", "400 clients, 2 x 200 ms, HTTPS",
                                         "400 clients, 2 x 200 ms, gRPC"};
@@ -92,17 +93,17 @@ static bool measure_steady(const struct bench_options *o, enum service_protocol 
 
 static bool measure_http(const struct bench_options *o)
 {
-    return measure_steady(o, SERVICE_HTTP);
+    return measure_steady(o, PARTICIPANT_HTTP);
 }
 
 static bool measure_https(const struct bench_options *o)
 {
-    return measure_steady(o, SERVICE_HTTPS);
+    return measure_steady(o, PARTICIPANT_HTTPS);
 }
 
 static bool measure_grpc(const struct bench_options *o)
 {
-    return measure_steady(o, SERVICE_GRPC);
+    return measure_steady(o, PARTICIPANT_GRPC);
 }
 
 static double p99_ms(const struct saga_load_result *result)
@@ -119,7 +120,7 @@ static bool measure_backlog(const struct bench_options *o)
     struct run r;
     start_run(&r, o, o->assentd);
     struct saga_load *fast = open_load(
-        &r, SERVICE_HTTP,
+        &r, PARTICIPANT_HTTP,
         (struct saga_load_options){.behaviour = "Instant", .clients = 1, .pause_ms = FAST_PAUSE_MS});
     saga_load_run(fast, o->seconds, &alone);
     saga_load_close(fast);
@@ -127,18 +128,18 @@ static bool measure_backlog(const struct bench_options *o)
     const double before = read_metric(&r, COMMITTED);
     const uint64_t begin = bench_now();
     struct saga_load *slow = open_load(
-        &r, SERVICE_HTTP,
+        &r, PARTICIPANT_HTTP,
         (struct saga_load_options){.behaviour = "Slow", .clients = 64, .total = sagas, .no_wait = true});
     saga_load_run(slow, BACKLOG_S_MAX, &submitted);
     saga_load_close(slow);
     fast = open_load(
-        &r, SERVICE_HTTP,
+        &r, PARTICIPANT_HTTP,
         (struct saga_load_options){.behaviour = "Instant", .clients = 1, .pause_ms = FAST_PAUSE_MS});
     do {
         saga_load_run(fast, 0.5, &beside);
         const uint64_t now = cluster_resident(r.cluster, r.leader, &anonymous);
         resident = MAX(resident, now);
-    } while (r.service.counts->pending > 0 && bench_now() - begin < BACKLOG_S_MAX * UINT64_C(1000000000) &&
+    } while (r.participant->pending > 0 && bench_now() - begin < BACKLOG_S_MAX * UINT64_C(1000000000) &&
              !bench_stopped());
     const double seconds = (double)(bench_now() - begin) / 1e9;
     saga_load_close(fast);
@@ -150,7 +151,7 @@ static bool measure_backlog(const struct bench_options *o)
                                 errors + (uint64_t)(sagas - committed), "");
     good &= bench_plain_row(o, "  leader's resident memory", (double)resident / 1e6, "MB", 0, "");
     bench_plain_row(o, "  time until the last commit", seconds, "s", 0, "");
-    bench_plain_row(o, "  most calls in progress", (double)r.service.counts->pending_max, "calls",
+    bench_plain_row(o, "  most calls in progress", (double)r.participant->pending_max, "calls",
                     (uint64_t)read_metric(&r, FAILURES), "");
     bench_plain_row(o, "fast path alone, p99", p99_ms(&alone), "ms", alone.errors, "");
     good &= bench_plain_row(o, "fast path beside the backlog, p99", p99_ms(&beside), "ms",
@@ -168,20 +169,19 @@ static bool measure_connections(const struct bench_options *o)
         struct run r;
         start_run(&r, o, o->assentd);
         const double term = read_metric(&r, "assent_raft_term");
-        struct saga_load *load = open_load(&r, SERVICE_HTTPS,
+        struct saga_load *load = open_load(&r, PARTICIPANT_HTTPS,
                                            (struct saga_load_options){.behaviour = "Slow",
                                                                       .clients = NEW_CONNECTIONS,
                                                                       .paths = BURST_PATHS,
                                                                       .total = NEW_CONNECTIONS,
                                                                       .no_wait = true});
         saga_load_run(load, 30, &result);
-        for (int k = 0; k < 300 && r.service.counts->pending + r.service.counts->answered < NEW_CONNECTIONS;
-             k++)
+        for (int k = 0; k < 300 && r.participant->pending + r.participant->answered < NEW_CONNECTIONS; k++)
             bench_sleep_ms(100);
         bench_sleep_ms(1000); /* time for an election to show */
         elections += read_metric(&r, "assent_raft_term") - term;
         longest_ms[i] = read_metric(&r, "assent_loop_turn_longest_microseconds") / 1e3;
-        opened[i] = (double)r.service.counts->connections;
+        opened[i] = (double)r.participant->connections;
         errors += NEW_CONNECTIONS - result.done + (uint64_t)read_metric(&r, FAILURES);
         saga_load_close(load);
         stop_run(&r);
@@ -194,15 +194,16 @@ static bool measure_connections(const struct bench_options *o)
 
 static bool measure_shedding(const struct bench_options *o)
 {
-    const double capacity = SERVICE_LIMITED_CALLS * 1000.0 / SERVICE_STEADY_MS;
+    const double capacity = PARTICIPANT_LIMITED_CALLS * 1000.0 / PARTICIPANT_STEADY_MS;
     double used[BENCH_RUNS_MAX], shed[BENCH_RUNS_MAX];
     struct saga_load_result result = {0};
     for (uint32_t i = 0; i < o->runs; i++) {
         struct run r;
         start_run(&r, o, o->assentd);
-        const struct service_counts *counts = r.service.counts;
-        struct saga_load *load = open_load(
-            &r, SERVICE_HTTP, (struct saga_load_options){.behaviour = "Limited", .clients = SHED_CLIENTS});
+        const struct participant *counts = r.participant;
+        struct saga_load *load =
+            open_load(&r, PARTICIPANT_HTTP,
+                      (struct saga_load_options){.behaviour = "Limited", .clients = SHED_CLIENTS});
         saga_load_run(load, MAX(o->warmup_seconds, WARMUP_S_MIN), &result);
         const uint64_t answered_before = counts->answered, shed_before = counts->shed;
         saga_load_run(load, o->seconds, &result);
@@ -226,9 +227,9 @@ static bool measure_instant(const struct bench_options *o)
     bool good = true;
     for (uint32_t i = 0; i < o->runs; i++) {
         if (o->than != NULL)
-            other[i] = measure_rate(o, o->than, SERVICE_HTTP, load, o->warmup_seconds, &other_errors);
-        http[i] = measure_rate(o, o->assentd, SERVICE_HTTP, load, o->warmup_seconds, &http_errors);
-        https[i] = measure_rate(o, o->assentd, SERVICE_HTTPS, load, o->warmup_seconds, &https_errors);
+            other[i] = measure_rate(o, o->than, PARTICIPANT_HTTP, load, o->warmup_seconds, &other_errors);
+        http[i] = measure_rate(o, o->assentd, PARTICIPANT_HTTP, load, o->warmup_seconds, &http_errors);
+        https[i] = measure_rate(o, o->assentd, PARTICIPANT_HTTPS, load, o->warmup_seconds, &https_errors);
     }
     const double rate = bench_median(http, o->runs);
     if (o->than != NULL) {

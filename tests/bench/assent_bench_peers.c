@@ -28,12 +28,11 @@ static void spend(const struct bench_options *o, const char *assentd, const char
     load.assentd = assentd;
     load.op = op;
     struct bench_cluster *c = bench_cluster_start(&load);
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     bench_txn(&load, c, p, &t);
     if (o->verbose)
         bench_txn_print(&load, &t);
-    participant_free(p);
+    participant_stop(p);
     bench_cluster_stop(c);
     out->loop[run] = t.leader_threads.of[0].us;
     out->leader[run] = t.leader_us;
@@ -236,8 +235,7 @@ static void shares_begin(const struct bench_options *o, const struct bench_clust
 static bool dtm_rows(const struct bench_options *o, struct bench_cluster *c)
 {
     struct sagas own = {.errors = 0}, theirs[BENCH_PEERS_MAX] = {{.errors = 0}};
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     if (o->share > 0)
         shares_begin(o, c);
     for (uint32_t run = 0; run < o->runs && !bench_stopped(); run++) {
@@ -245,7 +243,7 @@ static bool dtm_rows(const struct bench_options *o, struct bench_cluster *c)
         for (uint32_t i = 0; i < o->dtms && !bench_stopped(); i++)
             run_sagas(o, c, &o->dtm[i], p, run, &theirs[i]);
     }
-    participant_free(p);
+    participant_stop(p);
     if (bench_stopped())
         return false;
     bool good = true;

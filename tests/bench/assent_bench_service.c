@@ -1,6 +1,6 @@
-/* The participant of `assent-bench participants`: one thread, epoll, and a timer wheel for its answers.
+/* The participant of every load: one thread, epoll, and a timer wheel for its answers.
  * Answers are small, so a socket that does not take one is closed. */
-#include "assent_bench_service.h"
+#include "assent_bench_loop.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -20,7 +20,7 @@
 #include "certs.h"
 #include "common/tls/tls_identity.h"
 
-#define IN_BYTES_MAX 4096
+#define IN_BYTES_MAX (BENCH_PAYLOAD_MAX + 4096)
 #define WHEEL_MS     8192
 #define SLOW_MS_MIN  2000
 #define SLOW_MS_MAX  5000
@@ -31,7 +31,7 @@ enum behaviour { INSTANT, STEADY, SLOW, LIMITED };
 struct link {
     int fd; /* -1: closed, and freed with its last answer */
     bool listens, handshakes;
-    enum service_protocol protocol;
+    enum participant_protocol protocol;
     uint32_t pending;
     gnutls_session_t tls;
     nghttp2_session *h2;
@@ -50,7 +50,7 @@ static struct certs certs;
 /* of the participant's process */
 static struct {
     int epoll;
-    struct service_counts *counts;
+    struct participant *shared;
     struct tls_identity *identity;
     struct answer *wheel[WHEEL_MS];
     uint64_t wheel_ms; /* answers up to this time have left */
@@ -119,7 +119,7 @@ static ssize_t read_reply(nghttp2_session *h2, int32_t stream, uint8_t *out, siz
 
 static void send_answer(struct link *l, int32_t stream, bool shed)
 {
-    *(shed ? &server.counts->shed : &server.counts->answered) += 1;
+    *(shed ? &server.shared->shed : &server.shared->answered) += 1;
     if (l->h2 != NULL) {
         const nghttp2_nv head[] = {header(":status", shed ? "503" : "200"),
                                    header("content-type", "application/grpc")};
@@ -134,13 +134,13 @@ static void send_answer(struct link *l, int32_t stream, bool shed)
 
 static void take_call(struct link *l, int32_t stream, enum behaviour behaviour)
 {
-    if (behaviour == INSTANT || (behaviour == LIMITED && server.limited == SERVICE_LIMITED_CALLS)) {
+    if (behaviour == INSTANT || (behaviour == LIMITED && server.limited == PARTICIPANT_LIMITED_CALLS)) {
         send_answer(l, stream, behaviour == LIMITED);
         return;
     }
     server.random = server.random * 1664525 + 1013904223;
     const uint32_t ms = behaviour == SLOW ? SLOW_MS_MIN + (server.random >> 8) % (SLOW_MS_MAX - SLOW_MS_MIN)
-                                          : SERVICE_STEADY_MS;
+                                          : PARTICIPANT_STEADY_MS;
     struct answer *a = malloc(sizeof(*a)), **slot = &server.wheel[(now_ms() + ms) % WHEEL_MS];
     if (a == NULL)
         bench_die("out of memory");
@@ -148,8 +148,8 @@ static void take_call(struct link *l, int32_t stream, enum behaviour behaviour)
     *slot = a;
     l->pending++;
     server.limited += behaviour == LIMITED;
-    if (++server.counts->pending > server.counts->pending_max)
-        server.counts->pending_max = server.counts->pending;
+    if (++server.shared->pending > server.shared->pending_max)
+        server.shared->pending_max = server.shared->pending;
 }
 
 static void send_due_answers(void)
@@ -160,7 +160,7 @@ static void send_due_answers(void)
             struct link *l = a->link;
             *slot = a->next;
             server.limited -= a->behaviour == LIMITED;
-            server.counts->pending--;
+            server.shared->pending--;
             l->pending--;
             if (l->fd >= 0)
                 send_answer(l, a->stream, false);
@@ -196,7 +196,7 @@ static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 
 static void take_requests(struct link *l)
 {
-    for (size_t size; (size = bench_request_size(l->in, l->have)) > 0;) {
+    for (size_t size; (size = bench_parse_message(l->in, l->have).size) > 0;) {
         take_call(l, 0, parse_behaviour(l->in + strcspn(l->in, "/")));
         l->have -= size;
         memmove(l->in, l->in + size, l->have + 1);
@@ -230,7 +230,7 @@ static bool read_link(struct link *l)
 
 /* ---- connections ---- */
 
-static struct link *add_link(int fd, enum service_protocol protocol)
+static struct link *add_link(int fd, enum participant_protocol protocol)
 {
     struct link *l = calloc(1, sizeof(*l));
     if (l == NULL)
@@ -284,24 +284,24 @@ static void accept_links(const struct link *listener)
     for (int fd; (fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK)) >= 0;) {
         setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
         struct link *l = add_link(fd, listener->protocol);
-        server.counts->connections++;
-        if (l->protocol == SERVICE_HTTPS)
+        server.shared->connections++;
+        if (l->protocol == PARTICIPANT_HTTPS)
             begin_tls(l);
-        else if (l->protocol == SERVICE_GRPC)
+        else if (l->protocol == PARTICIPANT_GRPC)
             begin_http2(l);
     }
 }
 
-static void serve(const int listeners[SERVICE_PROTOCOL_NR])
+static void serve(const int listeners[PARTICIPANT_PROTOCOL_NR])
 {
     server.epoll = epoll_create1(0);
     server.identity = certs_identity(&certs, "service", NULL);
     server.wheel_ms = now_ms();
-    for (int i = 0; i < SERVICE_PROTOCOL_NR; i++)
-        add_link(listeners[i], (enum service_protocol)i)->listens = true;
+    for (int i = 0; i < PARTICIPANT_PROTOCOL_NR; i++)
+        add_link(listeners[i], (enum participant_protocol)i)->listens = true;
     while (!bench_stopped()) {
         struct epoll_event events[EVENTS_MAX];
-        const int n = epoll_wait(server.epoll, events, EVENTS_MAX, 1);
+        const int n = epoll_wait(server.epoll, events, EVENTS_MAX, server.shared->pending > 0 ? 1 : -1);
         send_due_answers();
         for (int i = 0; i < n; i++) {
             struct link *l = events[i].data.ptr;
@@ -320,7 +320,7 @@ static void remove_certs(void)
     certs_remove(&certs);
 }
 
-const char *service_ca_file(void)
+const char *participant_ca_file(void)
 {
     static char path[sizeof(certs.dir) + 16];
     if (path[0] == 0) {
@@ -344,29 +344,35 @@ static int listen_on_loopback(const char *scheme, char *url, size_t url_size)
     return fd;
 }
 
-void service_start(struct service *s)
+struct participant *participant_start(void)
 {
-    static const char *const schemes[SERVICE_PROTOCOL_NR] = {"http", "https", "grpc"};
-    int listeners[SERVICE_PROTOCOL_NR];
-    service_ca_file();
-    for (int i = 0; i < SERVICE_PROTOCOL_NR; i++)
-        listeners[i] = listen_on_loopback(schemes[i], s->urls[i], sizeof(s->urls[i]));
-    s->counts = mmap(NULL, sizeof(*s->counts), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (s->counts == MAP_FAILED || (s->pid = fork()) < 0)
+    static const char *const schemes[PARTICIPANT_PROTOCOL_NR] = {"http", "https", "grpc"};
+    int listeners[PARTICIPANT_PROTOCOL_NR];
+    participant_ca_file();
+    struct participant *p = mmap(NULL, sizeof(*p), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (p == MAP_FAILED)
+        bench_die("out of memory");
+    for (int i = 0; i < PARTICIPANT_PROTOCOL_NR; i++)
+        listeners[i] = listen_on_loopback(schemes[i], p->urls[i], sizeof(p->urls[i]));
+    p->address = p->urls[PARTICIPANT_HTTP] + strlen("http://");
+    const pid_t pid = fork();
+    if (pid < 0)
         bench_die("the participant cannot start: %s", strerror(errno));
-    if (s->pid == 0) {
+    if (pid == 0) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
-        server.counts = s->counts;
+        server.shared = p;
         serve(listeners);
         _exit(0);
     }
-    for (int i = 0; i < SERVICE_PROTOCOL_NR; i++)
+    for (int i = 0; i < PARTICIPANT_PROTOCOL_NR; i++)
         close(listeners[i]);
+    p->pid = pid;
+    return p;
 }
 
-void service_stop(struct service *s)
+void participant_stop(struct participant *p)
 {
-    kill(s->pid, SIGKILL);
-    waitpid(s->pid, NULL, 0);
-    munmap(s->counts, sizeof(*s->counts));
+    kill(p->pid, SIGKILL);
+    waitpid(p->pid, NULL, 0);
+    munmap(p, sizeof(*p));
 }

@@ -195,12 +195,9 @@ static struct steady_turns take_turns(struct bench_cluster *c, struct steady_loa
 void steady_measure_history(const struct bench_options *o, struct steady_history *out)
 {
     static struct bench_options other; /* a cluster keeps a pointer to its options */
-    struct participant *p = participant_new();
-    participant_up(p);
-    const struct steady_load_options new_load = {.participant = participant_address(p),
-                                                 .count = COUNT_MAX,
-                                                 .payload_bytes = o->payload_bytes,
-                                                 .keys = true};
+    struct participant *p = participant_start();
+    const struct steady_load_options new_load = {
+        .participant = p->address, .count = COUNT_MAX, .payload_bytes = o->payload_bytes, .keys = true};
     struct steady_load_options load = new_load, other_load = new_load;
     const double turn_s = o->seconds / 60;
     struct bench_cluster *c = bench_cluster_start(o);
@@ -223,5 +220,5 @@ void steady_measure_history(const struct bench_options *o, struct steady_history
     (void)nftw(c->cluster.dir, evict_file, 8, FTW_PHYS);
     out->cold = run_load(c, &load, o->seconds / 20);
     bench_cluster_stop(c);
-    participant_free(p);
+    participant_stop(p);
 }

@@ -7,16 +7,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "assent_bench_loop.h"
+
 #define CLIENTS_OPEN_LOOP   900 /* within the usual limit of 1,024 files */
 #define CLIENTS_CLOSED_LOOP 256
-#define EVENTS_MAX          256
-#define RESPONSE_BYTES_MAX  (BENCH_PAYLOAD_MAX + 2048) /* an event comes back with its data */
 #define BODY_BYTES_MAX      (2 * BENCH_PAYLOAD_MAX + 1024)
 #define ITEM_BYTES_MAX      128
 #define RETRY_NS            100000000u
@@ -108,82 +107,51 @@ static void write_saga(char *out, const struct steady_load_options *o, uint64_t 
 /* ---- in the load's process ---- */
 
 struct client {
-    int fd; /* -1: not connected */
     bool busy;
     uint64_t saga;
-    uint64_t scheduled_ns, submitted_ns, retry_ns; /* retry_ns 0: the request is under way */
-    size_t have;
-    char response[RESPONSE_BYTES_MAX + 1];
+    uint64_t scheduled_ns, submitted_ns;
 };
 
 struct generator {
     struct steady_load_options options;
     struct steady_load *load;
-    int epoll;
+    struct bench_loop *loop;
     uint32_t idle_n;
-    struct client *idle[CLIENTS_OPEN_LOOP]; /* a stack, so that few connections are in use */
+    uint32_t idle[CLIENTS_OPEN_LOOP]; /* a stack, so that few connections are in use */
     struct client clients[CLIENTS_OPEN_LOOP];
 };
 
-static void disconnect_client(struct generator *g, struct client *c)
-{
-    if (c->fd >= 0)
-        close(c->fd);
-    c->fd = -1;
-    if (c->busy) {
-        c->retry_ns = bench_now() + RETRY_NS;
-        g->load->retries++;
-    }
-}
-
-static void submit_saga(struct generator *g, struct client *c)
+static void submit_saga(void *generator, uint32_t client)
 {
     static char body[BODY_BYTES_MAX], request[BODY_BYTES_MAX + 1024];
+    const struct generator *g = generator;
     char key[64] = "";
-    const uint64_t number = g->options.first + c->saga;
+    const uint64_t number = g->options.first + g->clients[client].saga;
     if (g->options.keys) /* random, and unrelated to the xid */
         snprintf(key, sizeof key, "Idempotency-Key: %s\r\n", steady_name_saga(~number).xid);
     if (g->options.ticks)
         strcpy(body, "{}");
     else
         write_saga(body, &g->options, number);
-    const char *path = g->options.ticks      ? "lamport/tick"
-                       : g->options.events   ? "timestamp/event"
-                       : g->options.detached ? "transaction/saga"
-                                             : "transaction/saga?waitMs=60000";
-    const int size = snprintf(request, sizeof request,
-                              "POST /api/v1/%s HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-                              "%sContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
-                              path, key, strlen(body), body);
-    c->have = 0;
-    c->retry_ns = 0;
-    if (c->fd < 0) {
-        c->fd = bench_connect(g->options.address);
-        if (c->fd >= 0)
-            epoll_ctl(g->epoll, EPOLL_CTL_ADD, c->fd,
-                      &(struct epoll_event){.events = EPOLLIN, .data.ptr = c});
-    }
-    if (c->fd < 0 || bench_send(c->fd, request, (size_t)size) != size)
-        disconnect_client(g, c);
+    const char *path = g->options.ticks      ? "/api/v1/lamport/tick"
+                       : g->options.events   ? "/api/v1/timestamp/event"
+                       : g->options.detached ? "/api/v1/transaction/saga"
+                                             : "/api/v1/transaction/saga?waitMs=60000";
+    bench_loop_send(g->loop, client, request,
+                    bench_format_request(request, sizeof request, "POST", path, key, body));
 }
 
-static void read_response(struct generator *g, struct client *c)
+static void take_response(void *generator, uint32_t client, int status, const char *body)
 {
-    const ssize_t got = bench_recv(c->fd, c->response + c->have, RESPONSE_BYTES_MAX - c->have);
-    if (got <= 0 || !c->busy) {
-        disconnect_client(g, c);
-        return;
-    }
-    c->have += (size_t)got;
-    c->response[c->have] = '\0';
-    if (bench_request_size(c->response, c->have) == 0)
-        return;
-    if (strncmp(c->response, "HTTP/1.1 4", 10) == 0 && strncmp(c->response, "HTTP/1.1 429", 12) != 0)
-        bench_die("a saga was refused: %s", strstr(c->response, "\r\n\r\n") + 4);
-    const bool accepted = strncmp(c->response, "HTTP/1.1 2", 10) == 0;
-    const bool is_saga = !g->options.events && !g->options.ticks;
-    if (!g->options.detached && !(accepted && (!is_saga || strstr(c->response, "\"COMMITTED\"") != NULL))) {
-        disconnect_client(g, c);
+    struct generator *g = generator;
+    struct client *c = &g->clients[client];
+    if (status / 100 == 4 && status != 429)
+        bench_die("a saga was refused: %s", body);
+    const bool accepted = status / 100 == 2, is_saga = !g->options.events && !g->options.ticks;
+    const bool has_ended = accepted && (!is_saga || strstr(body, "\"COMMITTED\"") != NULL);
+    if (g->options.detached ? status == 0 : !has_ended) {
+        g->load->retries++;
+        bench_loop_wake_at(g->loop, client, bench_now() + RETRY_NS);
         return;
     }
     if (accepted) {
@@ -195,56 +163,51 @@ static void read_response(struct generator *g, struct client *c)
         g->load->retries++;
     }
     c->busy = false;
-    c->have = 0;
-    g->idle[g->idle_n++] = c;
+    g->idle[g->idle_n++] = client;
 }
 
-static void retry_sagas(struct generator *g, uint64_t now)
+static void check_progress(const struct generator *g, uint64_t now)
 {
-    for (struct client *c = g->clients; c < g->clients + CLIENTS_OPEN_LOOP; c++) {
+    for (const struct client *c = g->clients; c < g->clients + CLIENTS_OPEN_LOOP; c++)
         if (c->busy && now > c->submitted_ns + PATIENCE_S * 1000000000ull)
             bench_die("saga %s has not committed %d s after its submission",
                       steady_name_saga(g->options.first + c->saga).xid, PATIENCE_S);
-        if (c->busy && c->retry_ns != 0 && now >= c->retry_ns)
-            submit_saga(g, c);
-    }
 }
 
 static void generate_load(struct generator *g)
 {
     const struct steady_load_options *o = &g->options;
     const uint64_t start = bench_now();
-    uint64_t submitted = 0, retry_ns = 0;
-    g->epoll = epoll_create1(EPOLL_CLOEXEC);
+    uint64_t submitted = 0, check_ns = 0;
     const uint32_t clients = o->clients > 0 ? o->clients
                              : o->rate > 0  ? CLIENTS_OPEN_LOOP
                                             : CLIENTS_CLOSED_LOOP;
-    for (; g->idle_n < clients; g->idle_n++) {
-        g->idle[g->idle_n] = &g->clients[g->idle_n];
-        g->idle[g->idle_n]->fd = -1;
-    }
+    struct bench_address address;
+    snprintf(address.text, sizeof address.text, "%s", o->address);
+    g->loop = bench_loop_open(&address, 1, clients, (struct bench_loop_calls){submit_saga, take_response}, g);
+    for (; g->idle_n < clients; g->idle_n++)
+        g->idle[g->idle_n] = g->idle_n;
     while ((g->idle_n < clients || (submitted < o->count && !g->load->stop)) && !bench_stopped()) {
-        struct epoll_event events[EVENTS_MAX];
         const uint64_t now = bench_now();
         while (submitted < o->count && g->idle_n > 0 && !g->load->stop) {
             const uint64_t due = o->rate > 0 ? start + submitted * 1000000000u / o->rate : now;
             if (due > now)
                 break;
-            struct client *c = g->idle[--g->idle_n];
+            const uint32_t client = g->idle[--g->idle_n];
+            struct client *c = &g->clients[client];
             c->busy = true;
             c->saga = submitted++;
             c->scheduled_ns = o->detached ? now : due;
             c->submitted_ns = now;
-            submit_saga(g, c);
+            submit_saga(g, client);
         }
-        if (now >= retry_ns) {
-            retry_sagas(g, now);
-            retry_ns = now + RETRY_NS;
+        if (now >= check_ns) {
+            check_progress(g, now);
+            check_ns = now + RETRY_NS;
         }
-        const int n = epoll_wait(g->epoll, events, EVENTS_MAX, 1);
-        for (int i = 0; i < n; i++)
-            read_response(g, events[i].data.ptr);
+        bench_loop_turn(g->loop, 1);
     }
+    bench_loop_close(g->loop);
 }
 
 /* ---- in the bench ---- */

@@ -201,8 +201,7 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
     char settings[128];
     const uint32_t keep_ms = (uint32_t)MAX(1000, MIN(KEEP_MS_MAX, run->seconds * 1000 / 4));
     struct bench_cluster *c = bench_cluster_start(o);
-    struct participant *p = participant_new();
-    participant_up(p);
+    struct participant *p = participant_start();
     snprintf(settings, sizeof settings,
              "{\"by\":\"bench\",\"reason\":\"steady\",\"retentionMs\":%" PRIu64 "}",
              o->retention_seconds * UINT64_C(1000));
@@ -218,13 +217,13 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
         bench_die("there is no leader");
     const char *address = c->nodes[leader].http.text;
     run->load = steady_load_start(&(struct steady_load_options){.address = address,
-                                                                .participant = participant_address(p),
+                                                                .participant = p->address,
                                                                 .count = (uint64_t)(run->seconds * o->rate),
                                                                 .rate = o->rate,
                                                                 .keys = run->keys,
                                                                 .payload_bytes = o->payload_bytes});
     sample_load(c, leader, run);
-    participant_free(p);
+    participant_stop(p);
     if (run->archive) {
         steady_archive_drain(c);
         wait_until_shrunk(c, run->load->acknowledged - 1);

@@ -3,18 +3,12 @@
  *
  * The request that decides has `waitMs`, so its response usually says COMMITTED.  If the node's time limit
  * ends the wait first, the client polls the status with `stale` reads. */
-#include "assent_bench.h"
+#include "assent_bench_loop.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-#define ANSWER_BYTES_MAX  8192
 #define REQUEST_BYTES_MAX 2048
 #define WAIT              "?waitMs=60000"
 #define POLL_MS           20
@@ -74,29 +68,23 @@ static const struct mode {
 enum phase { BEGIN, COMMIT, POLL };
 
 struct client {
-    int fd; /* -1: not connected */
     uint32_t number;
     enum phase phase;
-    bool asking;         /* a request is under way */
-    uint64_t started;    /* the transaction */
-    uint64_t asked, due; /* newest request; next question */
-    size_t begin_size, have;
+    uint64_t started; /* the transaction */
+    size_t begin_size;
     char *gid; /* in `begin`: the digits of a name the client chooses; NULL: it does not */
     char xid[64];
     char begin[REQUEST_BYTES_MAX];
-    char answer[ANSWER_BYTES_MAX + 1];
 };
 
 struct load {
-    int epoll;
+    struct bench_loop *loop;
     const struct mode *mode;
     struct participant *participant;
     const char *target;
     struct bench_result *r;
-    struct bench_address leader;
     bool measuring, ending, submit_only;
     uint64_t finished_max; /* 0: until the time is over */
-    uint32_t n;
     uint64_t finished, questions; /* of the whole load */
     uint64_t gid;                 /* the next one */
     uint32_t gids;                /* so many different ones; 0: each is new */
@@ -120,24 +108,12 @@ void bench_txn_limits(const char *op, double *entries, double *commands)
 
 /* ---- requests ---- */
 
-static int request_print(const struct load *l, char *out, const char *method, const char *path,
-                         const char *body)
-{
-    int size =
-        snprintf(out, REQUEST_BYTES_MAX, "%s %s HTTP/1.1\r\nHost: %s\r\n%s%sContent-Length: %zu\r\n\r\n%s",
-                 method, path, l->leader.text, bench_login_header(),
-                 body[0] != '\0' ? "Content-Type: application/json\r\n" : "", strlen(body), body);
-    if (size < 0 || size >= REQUEST_BYTES_MAX)
-        bench_die("a request is too long");
-    return size;
-}
-
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wformat-nonliteral" /* the formats are those of the table above */
 static void client_prepare(struct load *l, struct client *c)
 {
     char path[128], body[REQUEST_BYTES_MAX];
-    const char *at = participant_address(l->participant);
+    const char *at = l->participant->address;
     if (l->target != NULL)
         snprintf(body, sizeof body, KEYED("\"%s\""), l->target);
     else
@@ -145,32 +121,23 @@ static void client_prepare(struct load *l, struct client *c)
                  c->number);
     const bool waits = l->mode->commit_path == NULL && !l->submit_only && strstr(body, "wait_result") == NULL;
     snprintf(path, sizeof path, "%s%s", l->mode->begin_path, waits ? WAIT : "");
-    c->begin_size = (size_t)request_print(l, c->begin, "POST", path, body);
+    c->begin_size = bench_format_request(c->begin, sizeof c->begin, "POST", path, "", body);
     c->gid = strstr(c->begin, GID);
     c->gid = c->gid != NULL ? c->gid + strcspn(c->gid, "0") : NULL;
 }
 #pragma GCC diagnostic pop
 
-static void client_lose(struct load *l, struct client *c)
+static void client_ask(struct load *l, struct client *c, const char *method, const char *path,
+                       const char *body)
 {
-    close(c->fd);
-    c->fd = -1;
-    l->r->errors += l->measuring;
-}
-
-static void client_ask(struct load *l, struct client *c, const char *request, size_t size)
-{
-    c->have = 0;
-    c->asking = true;
-    c->asked = bench_now();
-    if (bench_send(c->fd, request, size) != (ssize_t)size)
-        client_lose(l, c);
+    char request[REQUEST_BYTES_MAX];
+    const size_t size = bench_format_request(request, sizeof request, method, path, "", body);
+    bench_loop_send(l->loop, c->number, request, size);
 }
 
 static void client_begin(struct load *l, struct client *c)
 {
     c->phase = BEGIN;
-    c->asking = false;
     if (l->ending)
         return;
     if (c->gid != NULL) {
@@ -180,19 +147,8 @@ static void client_begin(struct load *l, struct client *c)
         l->gid++;
         memcpy(c->gid, digits, 16);
     }
-    client_ask(l, c, c->begin, c->begin_size);
-    c->started = c->asked;
-}
-
-static void client_connect(struct load *l, struct client *c)
-{
-    c->fd = bench_connect(l->leader.text);
-    if (c->fd < 0)
-        return;
-    fcntl(c->fd, F_SETFL, O_NONBLOCK);
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = c};
-    epoll_ctl(l->epoll, EPOLL_CTL_ADD, c->fd, &event);
-    client_begin(l, c);
+    c->started = bench_now();
+    bench_loop_send(l->loop, c->number, c->begin, c->begin_size);
 }
 
 static void client_done(struct load *l, struct client *c)
@@ -213,12 +169,12 @@ static bool take_xid(struct client *c, const char *body)
     return at != NULL && sscanf(at, "\"xid\":\"%63[^\"]", c->xid) == 1;
 }
 
-/* A complete answer. */
-static void client_answered(struct load *l, struct client *c, const char *body)
+static void client_answered(void *load, uint32_t client, int status, const char *body)
 {
-    char path[128], text[128], request[REQUEST_BYTES_MAX];
-    bool good = memcmp(c->answer, "HTTP/1.1 200", 12) == 0;
-    c->asking = false;
+    struct load *l = load;
+    struct client *c = &l->clients[client];
+    char path[128], text[128];
+    const bool good = status == 200;
     if (good && c->gid != NULL && strstr(body, "\"SUCCESS\"") != NULL) {
         client_done(l, c);
         return;
@@ -236,74 +192,34 @@ static void client_answered(struct load *l, struct client *c, const char *body)
         c->phase = COMMIT;
         snprintf(path, sizeof path, "%s" WAIT, l->mode->commit_path);
         snprintf(text, sizeof text, "{\"xid\":\"%s\"}", c->xid);
-        client_ask(l, c, request, (size_t)request_print(l, request, "POST", path, text));
+        client_ask(l, c, "POST", path, text);
         return;
     }
     c->phase = POLL;
-    c->due = bench_now() + POLL_MS * 1000000ull;
+    bench_loop_wake_at(l->loop, client, bench_now() + POLL_MS * 1000000ull);
 }
 
-/* False: the connection is of no more use. */
-static bool client_read(struct load *l, struct client *c)
+static void client_wake(void *load, uint32_t client)
 {
-    ssize_t got = bench_recv(c->fd, c->answer + c->have, ANSWER_BYTES_MAX - c->have);
-    if (got <= 0)
-        return got < 0 && (errno == EAGAIN || errno == EINTR);
-    c->have += (size_t)got;
-    c->answer[c->have] = '\0';
-    char *end = strstr(c->answer, "\r\n\r\n");
-    if (end == NULL)
-        return c->have < ANSWER_BYTES_MAX;
-    const char *length = strcasestr(c->answer, "\r\ncontent-length:");
-    if (length == NULL || length > end)
-        return false;
-    size_t want = strtoul(length + 17, NULL, 10), have = (size_t)(c->answer + c->have - (end + 4));
-    if (have < want)
-        return c->have < ANSWER_BYTES_MAX;
-    client_answered(l, c, end + 4);
-    return true;
-}
-
-static void client_look(struct load *l, struct client *c, uint64_t now)
-{
-    char path[128], request[REQUEST_BYTES_MAX];
-    if (c->asking || c->phase != POLL || now < c->due)
+    struct load *l = load;
+    struct client *c = &l->clients[client];
+    char path[128];
+    if (c->phase != POLL) {
+        client_begin(l, c);
         return;
-    if (now - c->started > STUCK_MS * 1000000ull)
+    }
+    if (bench_now() - c->started > STUCK_MS * 1000000ull)
         bench_die("transaction %s is not finished after %d s", c->xid, STUCK_MS / 1000);
     l->questions++;
     snprintf(path, sizeof path, "/api/v1/transaction/status/%s?stale=true", c->xid);
-    client_ask(l, c, request, (size_t)request_print(l, request, "GET", path, ""));
-}
-
-/* True: every client has ended its transaction. */
-static bool turn(struct load *l)
-{
-    struct epoll_event events[256];
-    bool idle = true;
-    int n = epoll_wait(l->epoll, events, 256, 1);
-    for (int i = 0; i < n; i++) {
-        struct client *c = events[i].data.ptr;
-        if (!client_read(l, c))
-            client_lose(l, c);
-    }
-    uint64_t now = bench_now();
-    for (uint32_t i = 0; i < l->n; i++) {
-        struct client *c = &l->clients[i];
-        if (c->fd < 0 && !l->ending)
-            client_connect(l, c);
-        else if (c->fd >= 0)
-            client_look(l, c, now);
-        idle = idle && (c->fd < 0 || (c->phase == BEGIN && !c->asking));
-    }
-    return idle;
+    client_ask(l, c, "GET", path, "");
 }
 
 static void loop(struct load *l, double seconds)
 {
     for (uint64_t until = bench_now() + (uint64_t)(seconds * 1e9);
          bench_now() < until && !bench_stopped() && (l->finished_max == 0 || l->finished < l->finished_max);)
-        turn(l);
+        bench_loop_turn(l->loop, POLL_MS);
 }
 
 /* ---- what it cost ---- */
@@ -335,7 +251,6 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
                      .participant = p,
                      .target = o->target,
                      .r = &out->r,
-                     .n = o->connections,
                      .finished_max = o->transactions,
                      .gid = bench_now(),
                      .gids = o->types};
@@ -344,20 +259,18 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
     if (leader < 0)
         bench_die("no leader");
     memset(out, 0, sizeof *out);
-    if (c != NULL)
-        l.leader = c->nodes[leader].http;
-    else
-        l.leader = the_peer(o->endpoints);
-    l.clients = calloc(l.n, sizeof *l.clients);
-    l.epoll = epoll_create1(EPOLL_CLOEXEC);
-    for (uint32_t i = 0; i < l.n; i++) {
-        l.clients[i].fd = -1;
+    const struct bench_address address = c != NULL ? c->nodes[leader].http : the_peer(o->endpoints);
+    l.clients = calloc(o->connections, sizeof *l.clients);
+    l.loop = bench_loop_open(&address, 1, o->connections,
+                             (struct bench_loop_calls){client_wake, client_answered}, &l);
+    for (uint32_t i = 0; i < o->connections; i++) {
         l.clients[i].number = i;
         client_prepare(&l, &l.clients[i]);
+        bench_loop_wake_at(l.loop, i, 0);
     }
-    uint64_t calls = participant_calls(p);
+    uint64_t calls = p->answered;
     struct bench_cost before, after;
-    pid_t other = participant_pid(p);
+    pid_t other = p->pid;
     if (c != NULL)
         bench_cost_now(c, leader, l.mode->mode, other, &before);
     loop(&l, o->warmup_seconds);
@@ -367,23 +280,20 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
     out->r.seconds = (double)(bench_now() - start) / 1e9;
     l.measuring = false;
     l.ending = true;
-    while (!turn(&l) && !bench_stopped())
-        ;
+    while (bench_loop_count_busy(l.loop) > 0 && !bench_stopped())
+        bench_loop_turn(l.loop, POLL_MS);
     if (c != NULL) {
         bench_cost_now(c, leader, l.mode->mode, other, &after);
         cost_take(&l, &before, &after, out);
     }
-    if (participant_calls(p) - calls < l.finished * l.mode->calls && !bench_stopped()) {
+    if (p->answered - calls < l.finished * l.mode->calls && !bench_stopped()) {
         fprintf(stderr, "assent-bench: transactions are COMMITTED whose calls were not made\n");
         out->r.errors++;
     }
     out->finished = l.finished;
     out->r.units = out->r.done;
     out->r.per_second = out->r.seconds > 0 ? (double)out->r.done / out->r.seconds : 0;
-    for (uint32_t i = 0; i < l.n; i++)
-        if (l.clients[i].fd >= 0)
-            close(l.clients[i].fd);
-    close(l.epoll);
+    bench_loop_close(l.loop);
     free(l.clients);
 }
 
