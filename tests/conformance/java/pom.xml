@@ -19,13 +19,4 @@
     <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.7.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>
   </dependencies>
-  <!-- Each is named after the first version of Spring Boot that needs it. -->
-  <profiles>
-    <profile>
-      <id>boot-4.0</id>
-      <dependencies>
-        <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-restclient</artifactId></dependency>
-      </dependencies>
-    </profile>
-  </profiles>
 </project>
