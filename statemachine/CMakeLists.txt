@@ -97,6 +97,7 @@ add_library(assent_statemachine STATIC
     transactions/message/content.c
     transactions/saga/contradiction.c
     transactions/message/delay.c
+    transactions/message/discards.c
     transactions/business/business.c
     transactions/business/business_query.c
     transactions/database.c

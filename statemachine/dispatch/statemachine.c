@@ -50,7 +50,7 @@ static const timer_fn timer_functions[TIMER_KIND_NR] = {
     [TIMER_FREEZE] = freeze_timer,     [TIMER_AUDIT] = audit_expire,
     [TIMER_RELEASE] = release_timer,   [TIMER_ARCHIVE] = archive_release_entries,
     [TIMER_USAGE] = usage_count_rows,  [TIMER_SHORTEN] = retention_shorten,
-    [TIMER_DELAY] = delay_timer,
+    [TIMER_DELAY] = delay_timer,       [TIMER_DISCARDS] = discards_expire,
 };
 
 static void run_timer(struct apply *a, enum timer_kind kind, struct assent_bytes id)

@@ -40,6 +40,7 @@ enum timer_kind {
     TIMER_RETENTION = 5,   /* id: xid: remove a finished transaction */
     TIMER_ACKNOWLEDGE = 6, /* id: xid 0 ordinal: the time for the acknowledgement of a step is over */
     TIMER_DELAY = 7,       /* id: xid: the delay of a message ends */
+    TIMER_DISCARDS = 8,    /* id: key of a record of discards.h: its retention ends */
     TIMER_FREEZE = 16,     /* id: key of a wait for a frozen resource */
     TIMER_AUDIT = 17,      /* no id: the oldest acts on record have had their time */
     TIMER_RELEASE = 18,    /* id: xid: remove some more of its released row locks */
@@ -81,6 +82,7 @@ void txn_retention(struct apply *a, struct assent_bytes id);
 void retention_shorten(struct apply *a, struct assent_bytes id);
 void acknowledge_timer(struct apply *a, struct assent_bytes id);
 void delay_timer(struct apply *a, struct assent_bytes id);
+void discards_expire(struct apply *a, struct assent_bytes id);
 void freeze_timer(struct apply *a, struct assent_bytes id);
 void release_timer(struct apply *a, struct assent_bytes id);
 void audit_expire(struct apply *a, struct assent_bytes id);

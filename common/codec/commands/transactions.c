@@ -239,6 +239,11 @@ static const struct field outbox_register_fields[] = {
     [OUTBOX_REGISTER_RENEW] = BOOL("renew", 0),
     END,
 };
+static const struct field message_discard_fields[] = {
+    [MESSAGE_DISCARD_KEY] = UINT("key", REQ, INT64_MAX),
+    [MESSAGE_DISCARD_STEP] = UINT("step", REQ, INT64_MAX),
+    END,
+};
 static const struct field message_requeue_fields[] = {[MESSAGE_REQUEUE_XID] = XID("xid", REQ), END};
 static const struct field message_cancel_fields[] = {
     [MESSAGE_CANCEL_XID] = XID("xid", REQ),

@@ -32,6 +32,8 @@
     X(COMMAND_MESSAGE_REQUEUE, 120, message_requeue, FOR(CLIENT), 0, EFFECT_DECIDES) \
     /* a submitted message whose delay has not ended is never delivered */ \
     X(COMMAND_MESSAGE_CANCEL, 125, message_cancel, FOR(CLIENT), 29, EFFECT_DECIDES) \
+    /* the outbox row of a step is discarded, because its transaction has rolled back */ \
+    X(COMMAND_MESSAGE_DISCARD, 126, message_discard, INTERNAL, 30, EFFECT_FREES) \
     /* the leader drains an outbox table from now on, or no longer */ \
     X(COMMAND_OUTBOX_REGISTER, 122, outbox_register, INTERNAL, 0, EFFECT_DECIDES) \
     X(COMMAND_FREEZE, 60, freeze, FOR(CLIENT), 0, EFFECT_BEGINS) \
@@ -218,6 +220,7 @@ enum {
 };
 /* Of a submit only: it is made of a row of an outbox table, and needs this earlier message to exist. */
 enum { MESSAGE_OF_ROW = MESSAGE_ORDERING_KEY + 1, MESSAGE_AFTER };
+enum { MESSAGE_DISCARD_KEY, MESSAGE_DISCARD_STEP }; /* hashes: statemachine/discards.h */
 /* An empty identity removes the registration; `renew` replaces an equal one. */
 enum { OUTBOX_REGISTER_RESOURCE, OUTBOX_REGISTER_IDENTITY, OUTBOX_REGISTER_RENEW };
 /* The application that sends a command which begins a transaction, as the node knows it.  It is the default

@@ -13,13 +13,15 @@
 
 #include "common/codec/bytes.h"
 #include "node/replica/context.h"
+#include "statemachine/discards.h"
 
 struct entry {
     struct proposal proposal;
     struct relay_table *table;
     char xid[sizeof((struct outbox_change *)NULL)->xid];
     uint64_t key_hash;
-    bool leads; /* it is proposed and new, so that the next row of its key may name it */
+    bool leads;        /* it is proposed and new, so that the next row of its key may name it */
+    bool is_discarded; /* what is proposed is only the record of that */
     /* Of the row of a saga. */
     bool may_have_run;  /* see sm_outbox_may_have_run() */
     bool has_idle_mark; /* it is marked, and has not started its saga so far */
@@ -90,7 +92,8 @@ static void on_applied(struct proposal *p, int status, struct assent_bytes bytes
         result = (struct result){.code = ASSENT_PROTOCOL};
     if (result.code == ASSENT_OK) {
         t->relay->submitted += codec_as_bool(codec_get(result.data, "created"));
-        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_SUBMITTED);
+        (void)round_add_change(t, entry->xid, OUTBOX_READY,
+                               entry->is_discarded ? OUTBOX_DELETED : OUTBOX_SUBMITTED);
     } else {
         const bool is_definite = status == ASSENT_OK && result.code != ASSENT_PROTOCOL;
         entry->has_idle_mark &= is_definite;
@@ -98,6 +101,20 @@ static void on_applied(struct proposal *p, int status, struct assent_bytes bytes
     }
     if (t->callbacks == 0)
         finish_batch(t);
+}
+
+/* `status` and `why` are those of writing the command. */
+static bool propose_command(struct relay_table *t, struct entry *entry, const struct codec_writer *command,
+                            int status, const char *why)
+{
+    entry->proposal.data = entry;
+    if (status == ASSENT_OK)
+        status = t->relay->propose(&entry->proposal, t->relay->node, 0, codec_written(command), on_applied);
+    if (status == ASSENT_OK)
+        t->callbacks++;
+    else
+        take_refusal(t, entry, status, bytes_of(entry->proposal.why != NULL ? entry->proposal.why : why));
+    return status == ASSENT_OK;
 }
 
 static bool propose_row(struct relay_table *t, struct entry *entry, const struct assent_bytes *cells,
@@ -108,14 +125,7 @@ static bool propose_row(struct relay_table *t, struct entry *entry, const struct
     codec_writer_reset(command);
     int status = t->relay->encode(node, &t->table.stored, cells, bytes_of(before != NULL ? before->xid : ""),
                                   entry->may_have_run, command, text);
-    entry->proposal.data = entry;
-    if (status == ASSENT_OK)
-        status = t->relay->propose(&entry->proposal, node, 0, codec_written(command), on_applied);
-    if (status == ASSENT_OK)
-        t->callbacks++;
-    else
-        take_refusal(t, entry, status, bytes_of(entry->proposal.why != NULL ? entry->proposal.why : text));
-    return status == ASSENT_OK;
+    return propose_command(t, entry, command, status, text);
 }
 
 static const struct assent_bytes *get_cells(const struct databases_answer *rows, uint32_t row)
@@ -134,9 +144,35 @@ static const struct entry *find_before(const struct relay_batch *batch, const st
     return NULL;
 }
 
+/* The row's parent has rolled back.  False: it is a compensation's, and must be delivered (discards.h). */
+static bool discard_row(struct relay_table *t, struct entry *entry, const struct assent_bytes *cells,
+                        const struct entry *before, struct codec_writer *command)
+{
+    struct node *node = t->relay->node;
+    const struct sm_discard row = {bytes_of(t->table.stored.ns), cells[OUTBOX_KEY], cells[OUTBOX_PARENT],
+                                   cells[OUTBOX_PARENT_BRANCH]};
+    if (row.key.size == 0 || row.branch.size == 0 || sm_level(node->sm) < LEVEL_PUBLISHED_STATES) {
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+    } else if (before != NULL) {
+        t->more = true; /* it stays ready until the state has that row */
+    } else if (!sm_discard_is_undo(&row)) {
+        entry->is_discarded = true;
+        codec_writer_reset(command);
+        sm_discard_write_command(&row, command);
+        (void)propose_command(t, entry, command, ASSENT_OK, "");
+    } else if (sm_discard_has_step(node->sm, &row)) {
+        t->doubts = true; /* a later leader may have submitted a row of the key */
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 /* Plan the change of a row that is not to be submitted now.  False: it is. */
-static bool set_aside(struct relay_table *t, const struct entry *entry, const struct assent_bytes *cells,
-                      int64_t age_ms, struct sm_outbox_tree *tree)
+static bool set_aside(struct relay_table *t, struct entry *entry, const struct assent_bytes *cells,
+                      const struct entry *before, int64_t age_ms, struct sm_outbox_tree *tree,
+                      struct codec_writer *command)
 {
     struct sm *sm = t->relay->node->sm;
     const enum sm_outbox_parent parent =
@@ -145,7 +181,7 @@ static bool set_aside(struct relay_table *t, const struct entry *entry, const st
         sm_outbox_is_parent_replaced(sm, &t->table.stored, cells[OUTBOX_PARENT], age_ms))
         park_row(t, entry, "parent: that transaction is forgotten, and a later one has its xid");
     else if (parent == SM_PARENT_ROLLED_BACK)
-        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+        return discard_row(t, entry, cells, before, command);
     else if (parent == SM_PARENT_OPEN)
         round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING)->removes_mark = entry->has_idle_mark;
     else if (parent == SM_PARENT_LOST)
@@ -206,7 +242,7 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
             (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
         else if (before != NULL && !before->leads)
             t->more = true; /* it stays ready until the change of that row is written */
-        else if (!set_aside(t, entry, cells, age_ms, &tree))
+        else if (!set_aside(t, entry, cells, before, age_ms, &tree, &command))
             entry->leads = propose_row(t, entry, cells, before, &command);
     }
     if (lacks_marks && batch->error[0] == 0)

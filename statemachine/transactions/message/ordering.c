@@ -154,6 +154,8 @@ void ordering_append(struct apply *a, struct assent_bytes xid, struct txn *t)
     struct store_key k;
     if (t->message.ordering_position != 0)
         remove_entry(a, xid, t);
+    if (a->level >= LEVEL_PUBLISHED_STATES)
+        discards_end(a->txn, q.ns, q.key);
     t->message.ordering_position = a->token;
     store_put(a->txn, STORE_TXN_INDEX, make_entry_key(&k, q, t->message.ordering_position), xid);
     change_count(a->txn, make_key(&k, TXN_INDEX_KEY, q), true);

@@ -29,6 +29,8 @@ void ordering_note_restore(struct apply *a);
 /* After a successful report: flag a message that was not delivered because its outbox row is gone
  * (node/executor/executor_restored.c), and in old logs any other message of the backup.  Saves it then. */
 void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool is_row_gone);
+/* A message joins the queue, so the steps that were discarded before it are off the record (discards.c). */
+void discards_end(struct store_txn *store, struct assent_bytes ns, struct assent_bytes key);
 
 /* Copy the stored xid of the first message of its key, if that is another one. */
 bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, const struct txn *t,

@@ -164,6 +164,7 @@ static const struct {
     {COMMAND_MESSAGE_PREPARE, "{'waitFor':'p','waitForBranch':'01'}"},
     {COMMAND_MESSAGE_REQUEUE, "{'xid':'x'}"},
     {COMMAND_MESSAGE_CANCEL, "{'xid':'x','reason':'r'}"},
+    {COMMAND_MESSAGE_DISCARD, "{'key':1,'step':2}"},
     {COMMAND_OUTBOX_REGISTER, "{'resource':'shop','identity':'i','renew':true}"},
     {COMMAND_MESSAGE_SUBMIT, "{'xid':'x'," OPTIONS "}"},
     {COMMAND_MESSAGE_SUBMIT, "{'xid':'x','traceparent':'t','tracestate':'a=1,b=2'}"},
