@@ -261,7 +261,10 @@ def queue_step(shop, id, only_waits=False, **payload):
         world.call("POST", "/transaction/saga", {"xid": id, "onFailure": "compensate", "steps": [
             {"actionUrl": "" if only_waits else url, "compensateUrl": url, "acknowledgeMs": 600000, "keepResult": True,
              "payload": {"id": id, **payload}}]})
-        until(lambda: only_waits or find_calls("action"), "the action is queued")
+        if only_waits:  # its webhook comes too late
+            world.call("POST", "/transaction/rollback", {"xid": id})
+            world.call("POST", "/transaction/acknowledge", {"xid": id, "branch": "01", "outcome": "success", "result": "done"})
+        until(lambda: find_calls("compensate" if only_waits else "action"), "the first call is queued")
     return deliver
 
 
@@ -297,8 +300,6 @@ def a_step_from_a_broker_does_not_follow_its_compensation(shop, id):
 @add_to(ALONE)
 def a_step_that_only_waits_is_compensated_once(shop, id):
     deliver = queue_step(shop, id, only_waits=True)
-    shop.world.call("POST", "/transaction/rollback", {"xid": id})
-    shop.world.call("POST", "/transaction/acknowledge", {"xid": id, "branch": "01", "outcome": "success", "result": "done"})
     deliver("compensate")
     deliver("compensate")
     check(shop.read_events(id), ["compensation"])
