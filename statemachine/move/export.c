@@ -245,10 +245,10 @@ static bool export_shared_name(struct exporter *e, enum store_table table, struc
 /* One of its parts, in the order of the CLOCK_PART constants.  A part may be empty. */
 static bool export_clock_part(struct exporter *e, enum store_table table, struct assent_bytes stored)
 {
-    static const enum record_kind heads[] = {[STORE_SEQUENCES] = RECORD_SEQUENCE,
-                                             [STORE_LAMPORT] = RECORD_LAMPORT,
-                                             [STORE_VECTORS] = RECORD_VECTOR,
-                                             [STORE_VERSIONS] = RECORD_VERSION};
+    const enum record_kind kind = table == STORE_SEQUENCES ? RECORD_SEQUENCE
+                                  : table == STORE_LAMPORT ? RECORD_LAMPORT
+                                  : table == STORE_VECTORS ? RECORD_VECTOR
+                                                           : RECORD_VERSION;
     struct store_key head, prefix = {.size = 0}, advance = {.size = 0}, *last = &e->at.row;
     struct assent_bytes row;
     (void)scope_make_head_key(&head, table, stored);
@@ -265,7 +265,7 @@ static bool export_clock_part(struct exporter *e, enum store_table table, struct
                export_rows(e, STORE_VERSION_HISTORY, key_bytes(&prefix), RECORD_VERSION_HISTORY, last);
     case CLOCK_PART_HEAD:
         return !store_get(e->a->txn, table, key_bytes(&head), &row) ||
-               write_record(e, heads[table], key_bytes(&head), row);
+               write_record(e, kind, key_bytes(&head), row);
     default: /* the counters of an object skip the target's margin when they are next used */
         key_u8(&advance, (uint8_t)table);
         key_u64(&advance, e->margin);
