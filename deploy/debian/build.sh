@@ -10,7 +10,8 @@ build=$(cd "$build" && pwd) out=$(cd "$out" && pwd)
 # CMake takes the flags from the environment when it first looks at the folder.
 export DEB_BUILD_MAINT_OPTIONS=hardening=+bindnow
 CFLAGS="$(dpkg-buildflags --get CFLAGS) $(dpkg-buildflags --get CPPFLAGS) -ffile-prefix-map=$build=."
-LDFLAGS=$(dpkg-buildflags --get LDFLAGS)
+# Only Debian's own GCC passes these two by default.  The packages of debug symbols need the build id.
+LDFLAGS="$(dpkg-buildflags --get LDFLAGS) -Wl,--as-needed,--build-id"
 export CFLAGS LDFLAGS
 cmake --preset package -S "$here/../.." -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
 NINJA_STATUS='[%f/%t %es] ' ninja -C "$build" -j "$jobs" product
