@@ -92,7 +92,7 @@ func (c *Client) askIdentity(ctx context.Context) (identity string, err error) {
 		}
 	}
 	if identity == "" {
-		return "", &Error{Code: "UNREACHABLE", Message: "no node responds at " + strings.Join(c.nodes, ", ")}
+		return "", &Error{Code: "UNREACHABLE", Message: "no node responds at " + strings.Join(c.nodes, ", "), Retryable: true}
 	}
 	return identity, nil
 }
@@ -139,7 +139,7 @@ func (c *Client) attempt(ctx context.Context, method, url string, header http.He
 	request.Header.Set(clusterHeader, identity)
 	response, err := c.http.RoundTrip(request)
 	if err != nil && !isConnected.Load() {
-		return notRun, &Error{Code: "UNREACHABLE", Message: err.Error()}
+		return notRun, &Error{Code: "UNREACHABLE", Message: err.Error(), Retryable: true}
 	} else if err != nil {
 		return mayHaveRun, err
 	}
@@ -216,6 +216,9 @@ func (c *Client) send(ctx context.Context, method, path string, wait time.Durati
 		}
 		if isInDoubt {
 			return &outcomeError{ErrUnknown, err}
+		}
+		if _, isRefusal := errors.AsType[*Error](err); known == mayHaveRun && !isRefusal { // a read without a response
+			return fmt.Errorf("%w: %w", &Error{Code: "UNREACHABLE", Message: "no node has responded", Retryable: true}, err)
 		}
 		return err
 	}

@@ -98,6 +98,36 @@ func TestOnlyAStoredRefusalAnswersForAnEarlierAttempt(t *testing.T) {
 	}
 }
 
+func TestAnErrorSaysWhetherItIsRetryable(t *testing.T) {
+	for _, isRetryable := range []bool{true, false} {
+		node := startNode(t, "aa", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusConflict)
+			fmt.Fprintf(w, `{"success":false,"error":{"code":"NEW","message":"no","retryable":%t}}`, isRetryable)
+		})
+		err := post(context.Background(), t, Config{Endpoints: []string{node}})
+		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Retryable != isRetryable {
+			t.Error(isRetryable, err)
+		}
+	}
+}
+
+func TestAnOutageIsRetryable(t *testing.T) {
+	ctx, cancel := context.WithCancel(context.Background())
+	client, err := NewClient(Config{Endpoints: []string{startNode(t, "aa", func(w http.ResponseWriter, _ *http.Request) {
+		cancel()
+		w.WriteHeader(http.StatusBadGateway)
+	})}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, method := range []string{http.MethodGet, http.MethodPost} { // the second one makes no connection
+		err = client.Do(ctx, method, "/transactions", nil, nil)
+		if refusal, ok := errors.AsType[*Error](err); !ok || !refusal.Retryable {
+			t.Error(method, err)
+		}
+	}
+}
+
 func TestARollbackHidesTheUnknownOutcomeOfItsRequest(t *testing.T) {
 	cause := &Error{Code: "UNKNOWN_OUTCOME"}
 	err := error(&outcomeError{ErrRolledBack, &outcomeError{ErrUnknown, cause}})

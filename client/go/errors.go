@@ -20,7 +20,10 @@ var (
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
-	isFinal bool   // a repetition would be refused too
+	// Retryable reports that the request may succeed later. If the error also matches ErrUnknown, only the same
+	// request may be repeated, such as an acknowledgement or a saga with the same XID.
+	Retryable bool `json:"retryable"`
+	isFinal   bool // the client does not repeat the request
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("assent: %s: %s", e.Code, e.Message) }

@@ -198,9 +198,9 @@ def test_locks(assent_client):
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         with assent_client.transaction() as holder, assent.outside(), assent_client.transaction() as other:
             token = holder.lock("account/7", shared=True)
-            with pytest.raises(assent.Error, match="FROZEN"):
+            with pytest.raises(assent.Error, match="FROZEN", check=lambda error: error.retryable):
                 other.lock("account/7")
-            with pytest.raises(assent.Error, match="FROZEN"):
+            with pytest.raises(assent.Error, match="FROZEN", check=lambda error: error.retryable):
                 other.lock("account/7", wait=0.05)
             other.lock("account/7", shared=True)
             with pytest.raises(assent.Error, match="FROZEN"):  # an upgrade that times out leaves the lock granted
@@ -278,14 +278,23 @@ def test_only_a_stored_refusal_answers_for_an_earlier_attempt(responses, expecte
         assert error.code == expected
 
 
+@pytest.mark.parametrize("code, retryable", [("NEW", True), ("FROZEN", False)])
+def test_the_cluster_decides_whether_an_error_is_retryable(code, retryable):
+    body = json.dumps({"success": False, "error": {"code": code, "message": "no", "retryable": retryable}}).encode()
+    with servers.serve(lambda request: (409, body, servers.IDENTITY)) as url, assent.Client(url) as client:
+        with pytest.raises(assent.Error, match=code) as raised:
+            client.lamport()
+    assert pickle.loads(pickle.dumps(raised.value)).retryable is retryable
+
+
 def test_without_a_connection_nothing_has_happened():
     with assent.Client(f"127.0.0.1:{free_ports(1)[0]}", timeout=0.1) as client:
-        with pytest.raises(assent.Error, match="UNREACHABLE.*127.0.0.1"):
+        with pytest.raises(assent.Error, match="UNREACHABLE.*127.0.0.1", check=lambda error: error.retryable):
             client.lamport()
 
 
 def test_bad_requests_name_the_cause(assent_client):
-    with pytest.raises(assent.Error, match="INVALID.*timeOut"):
+    with pytest.raises(assent.Error, match="INVALID.*timeOut", check=lambda error: not error.retryable):
         assent_client.saga([Step("")], time_out=5)
     for payload, error in (Decimal("NaN"), ValueError), (float("inf"), ValueError), ({1: 2}, TypeError), ([b""], TypeError):
         with pytest.raises(error):

@@ -6,18 +6,23 @@ from collections.abc import Iterator
 
 log = logging.getLogger("assent")
 
+# The retryable codes among those that the library raises without a response of the cluster.
+RETRYABLE_CODES = ("BUSY", "FROZEN", "NO_LEADER", "STOPPED", "UNREACHABLE")
+
 
 class Error(Exception):
     """The request had no effect, or the transaction is rolled back.  `code` is one of docs/reference/errors.md.
 
+    `retryable` says whether the request may succeed later.
     If a service's response or a step's `Refused` has failed the transaction, `status` is its HTTP status.
     """
 
-    def __init__(self, code: str, message: str, status: int | None = None) -> None:
+    def __init__(self, code: str, message: str, status: int | None = None, *, retryable: bool | None = None) -> None:
         super().__init__(code, message)
         self.code = code
         self.message = message
         self.status = status
+        self.retryable = code in RETRYABLE_CODES if retryable is None else retryable
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}"

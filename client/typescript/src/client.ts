@@ -65,7 +65,7 @@ interface Response {
 class InDoubt extends Error {}
 
 function parseResponse<T>({ status, text }: Response): T {
-  let envelope: { success?: boolean; data?: T; error?: { code: string; message: string } } | undefined;
+  let envelope: { success?: boolean; data?: T; error?: { code: string; message: string; retryable?: boolean } } | undefined;
   try {
     envelope = JSON.parse(text) as typeof envelope;
   } catch {
@@ -73,10 +73,10 @@ function parseResponse<T>({ status, text }: Response): T {
   }
   if (envelope?.success === true) return envelope.data as T;
   if (!envelope?.error?.code) throw new InDoubt(`HTTP ${status} without a response of assent`);
-  const { code, message } = envelope.error;
+  const { code, message, retryable } = envelope.error;
   const hasNotRun = NOT_RUN.includes(status) || code === "FOREIGN";
   if (!hasNotRun && status >= 500 && status !== 501) throw new InDoubt(`${code}: ${message}`);
-  throw new AssentError(code, message, !hasNotRun);
+  throw new AssentError(code, message, !hasNotRun, retryable === true);
 }
 
 /** Sends requests to the nodes of one cluster. */

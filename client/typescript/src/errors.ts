@@ -5,8 +5,10 @@ export class AssentError extends Error {
   constructor(
     readonly code: string,
     message: string,
-    /** Whether a repetition would be refused too. */
+    /** Whether the client does not repeat the request by itself. */
     readonly isFinal = true,
+    /** Whether the request may succeed later. */
+    readonly retryable = !isFinal,
   ) {
     super(`${code}: ${message}`);
   }

@@ -13,9 +13,10 @@ const KEY = "0123456789abcdef0123456789abcdef";
 const XID = "tx-6b000000000102030405060708090a0b";
 const page = readFileSync(process.env.SPECIFICATION, "utf8");
 
-async function startNode(t, identity, status, code) {
+async function startNode(t, identity, status, code, retryable = false) {
   const node = createServer((_, response) => {
-    response.writeHead(status, { "assent-cluster": identity }).end(JSON.stringify({ success: false, error: { code, message: "no" } }));
+    const error = { code, message: "no", retryable };
+    response.writeHead(status, { "assent-cluster": identity }).end(JSON.stringify({ success: false, error }));
   });
   await once(node.listen(0, "127.0.0.1"), "listening");
   t.after(() => node.close().closeAllConnections());
@@ -54,6 +55,15 @@ test("endpoints of two clusters are refused, unless one is chosen", async (t) =>
   const endpoints = [await startNode(t, "bb", 403, "FOREIGN"), await startNode(t, "aa", 409, "EXISTS")];
   await assert.rejects(new Client({ endpoints }).submit({ steps: [] }), /belong to the clusters/);
   await assert.rejects(new Client({ endpoints, clusterIdentity: "aa" }).submit({ steps: [] }), { code: "EXISTS" });
+});
+
+test("an error says whether it is retryable", async (t) => {
+  for (const retryable of [true, false]) {
+    const client = new Client({ endpoints: [await startNode(t, "aa", 409, "NEW", retryable)] });
+    await assert.rejects(client.submit({ steps: [] }), { code: "NEW", retryable });
+  }
+  const client = new Client({ endpoints: [await startNode(t, "aa", 502, "")], clusterIdentity: "aa" }); // as a proxy responds
+  await assert.rejects(client.request("GET", "/transactions", undefined, { timeoutMs: 1 }), { code: "UNREACHABLE", retryable: true });
 });
 
 test("a request that may have run is unknown", async (t) => {

@@ -36,6 +36,7 @@ FRESH_SECONDS = 1.0
 FORWARD_SECONDS = 30.0
 # With these statuses a node states that it has not run the request.
 NOT_RUN = (429, 503, 507)
+PROXY_OUTAGES = (502, 503, 504)
 # Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
 STORED = (404, 409, 422)
 # The moves of its namespace that one request follows.
@@ -90,8 +91,17 @@ def encode_request(method: str, path: str, fields: Mapping[str, Any]) -> tuple[s
 class Failure(Exception):
     """One attempt has failed."""
 
-    def __init__(self, code: str, message: str, *, status: int = 0, may_have_run: bool = False, pause: float = 0):
-        self.error = Error(code, message)
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        *,
+        status: int = 0,
+        may_have_run: bool = False,
+        pause: float = 0,
+        retryable: bool | None = None,
+    ):
+        self.error = Error(code, message, retryable=retryable)
         self.status = status  # of a node's response; 0 without one
         self.may_have_run = may_have_run
         self.pause = pause
@@ -105,7 +115,8 @@ def parse_response(node: httpx.URL, response: Response) -> dict[str, Any]:
             return dict(body["data"])
         code, message = body["error"]["code"], body["error"]["message"]
     except ValueError, LookupError, TypeError:  # a proxy's response, which may have forwarded the request
-        raise Failure("PROTOCOL", f"{node}: HTTP {status} without a response of assent", may_have_run=True) from None
+        message = f"{node}: HTTP {status} without a response of assent"
+        raise Failure("PROTOCOL", message, may_have_run=True, retryable=status in PROXY_OUTAGES) from None
     after = response.headers.get("Retry-After", "")
     raise Failure(
         code,
@@ -113,6 +124,7 @@ def parse_response(node: httpx.URL, response: Response) -> dict[str, Any]:
         status=status,
         may_have_run=status >= 500 and status != 501 and status not in NOT_RUN,
         pause=int(after) if status == 429 and after.isdecimal() else 0,
+        retryable=body["error"].get("retryable"),
     )
 
 
@@ -269,7 +281,7 @@ class Transport:
             except Failure as failure:
                 last = failure
             except Error as error:
-                last = Failure(error.code, error.message)
+                last = Failure(error.code, error.message, retryable=error.retryable)
                 break
             except BaseException:  # such as a cancellation
                 if binding is not None and method != "GET":
@@ -436,10 +448,10 @@ class Transport:
                 # A proxy may pass only the API, or respond to health checks itself.
                 response = await self._send(node, "GET", "/api/v1/whoami", await self._encode({}), None, limit)
             cluster = read_cluster(response.headers)
-            if cluster == NO_IDENTITY and response.status_code in (502, 503, 504):
+            if cluster == NO_IDENTITY and response.status_code in PROXY_OUTAGES:
                 parse_response(node, response)
         except Failure as failure:
-            raise Failure(failure.error.code, failure.error.message) from failure
+            raise Failure(failure.error.code, failure.error.message, retryable=failure.error.retryable) from failure
         if cluster == NO_IDENTITY:
             cause = f"{node} sends no header {IDENTITY_HEADER}"
             raise Failure("UPGRADE_PENDING", f"{cause}: unless a proxy removes it, {UPGRADE}")

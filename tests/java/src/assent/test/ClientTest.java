@@ -235,6 +235,22 @@ class ClientTest {
     }
 
     @Test
+    void anErrorSaysWhetherItIsRetryable() throws Exception {
+        try (Tcc holder = CLIENT.beginTcc("retryable-1", WAIT); Tcc other = CLIENT.beginTcc("retryable-2", WAIT)) {
+            holder.lock("retryable", Duration.ZERO);
+            assertTrue(assertThrows(AssentException.class, () -> other.lock("retryable", Duration.ZERO)).isRetryable());
+        }
+        assertFalse(assertThrows(AssentException.class, () -> CLIENT.status("unknown")).isRetryable());
+        AssentClient absent = AssentClient.builder("127.0.0.1:" + World.findFreePort()).timeout(Duration.ofMillis(100)).build();
+        assertTrue(assertThrows(AssentException.class, () -> absent.status("x")).isRetryable());
+        try (LossyProxy proxy = new LossyProxy("/transaction/rollback", Fault.LOSE_RESPONSE, Fault.FORBID)) {
+            AssentClient client = AssentClient.builder(proxy.address()).build();
+            assertTrue(assertThrows(OutcomeUnknownException.class,
+                    () -> client.post("/transaction/rollback", Map.of("xid", "retryable-1"))).isRetryable());
+        }
+    }
+
+    @Test
     void aRetryTakesEffectOnce() throws Exception {
         try (LossyProxy proxy = new LossyProxy("/sequence/invoices", Fault.LOSE_RESPONSE, Fault.FORBID, Fault.LOSE_RESPONSE)) {
             AssentClient client = AssentClient.builder(proxy.address()).build();
@@ -249,7 +265,7 @@ class ClientTest {
         for (Fault fault : List.of(Fault.TIME_OUT, Fault.FOREIGN_ERROR)) {
             try (LossyProxy proxy = new LossyProxy("/sequence/" + fault, fault, Fault.FORBID, fault)) {
                 Clocks clocks = AssentClient.builder(proxy.address()).build().clocks();
-                assertThrows(OutcomeUnknownException.class, () -> clocks.next(fault.name()));
+                assertFalse(assertThrows(OutcomeUnknownException.class, () -> clocks.next(fault.name())).isRetryable());
                 assertEquals(2, clocks.next(fault.name()));
             }
         }

@@ -6,7 +6,8 @@ public final class OutcomeUnknownException extends AssentException {
     private final String idempotencyKey;
 
     public OutcomeUnknownException(String message, String xid, String idempotencyKey, Throwable cause) {
-        super("UNKNOWN_OUTCOME", xid == null ? message : "transaction " + xid + ": " + message, cause);
+        super("UNKNOWN_OUTCOME", xid == null ? message : "transaction " + xid + ": " + message, cause,
+                xid != null && idempotencyKey != null);
         this.xid = xid;
         this.idempotencyKey = idempotencyKey;
     }

@@ -196,7 +196,8 @@ final class Transport {
                     }
                     boolean ours = !answer.path("success").asBoolean(true) && answer.path("error").path("code").isTextual();
                     failure = ours ? readFailure(target, status, answer.path("error"), xid)
-                            : new AssentException("PROTOCOL", "status " + status + " from " + nodes.get(node), null);
+                            : new AssentException("PROTOCOL", "status " + status + " from " + nodes.get(node), null,
+                                    status >= 502 && status <= 504);
                     uncertain = !ours || status == 500 || status == 502 || status == 504; // a proxy may have forwarded it
                     boolean temporary = status == 408 || status == 429 || status == 500 || status >= 502 && status <= 504;
                     again = temporary || status == 401 && ++rejections <= 1; // a token may just have expired
@@ -278,7 +279,8 @@ final class Transport {
 
     /** Throws a refusal from the log, which would have returned an earlier attempt's result. */
     private AssentException readFailure(Target target, int status, JsonNode error, String xid) {
-        AssentException failure = new AssentException(error.get("code").asText(), error.path("message").asText(), null);
+        AssentException failure = new AssentException(error.get("code").asText(), error.path("message").asText(), null,
+                error.path("retryable").asBoolean());
         if (failure.code().equals("UPGRADE_PENDING")) {
             failure = AssentException.refuseOldNodes(error.path("message").asText());
         } else if (failure.code().equals("TXN_NOT_FOUND")) {

@@ -77,7 +77,7 @@ final class CallerTransaction extends BaseTransaction {
         if (isDoomed()) {
             AssentException refusal = refuseWork("its local transaction does not commit");
             String reason = refusal.getMessage().substring(refusal.code().length() + 2);
-            throw new AssentException(refusal.code(), reason, firstFailure());
+            throw new AssentException(refusal.code(), reason, firstFailure(), refusal.isRetryable());
         }
         isTimerStopped = true;
         children().requireVotes();

@@ -44,7 +44,7 @@ public final class StepTransactions {
     /** The transaction rolls back, so no outcome is unknown. */
     public static AssentException explain(AssentException e, String failure) {
         return new AssentException(e instanceof OutcomeUnknownException ? "UNREACHABLE" : e.code(),
-                failure + ": " + e.getMessage(), null);
+                failure + ": " + e.getMessage(), null, e.isRetryable());
     }
 
     /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
