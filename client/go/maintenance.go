@@ -94,16 +94,18 @@ func (s *Service[Tx]) planPruning(ctx context.Context) (age int64, err error) {
 	if err := s.Do(ctx, http.MethodGet, "/service/prune-age", nil, &needed); err != nil {
 		return 0, err
 	}
-	now := time.Now().Unix()
+	now := "unix_timestamp()" // the rows are dated by the database's clock
+	if s.db.Dialect() == PostgreSQL {
+		now = "cast(extract(epoch from now()) as bigint)"
+	}
 	err = s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
-		const take = "update assent_branch set token = ?, update_time = now()" + whereKey +
+		take := "update assent_branch set token = " + now + " - ?, update_time = now()" + whereKey +
 			" and (token = 0 or update_time < now() - interval '1' day)"
-		if changed, err := l.exec(ctx, take, now-needed.OlderThanMs/1000, key.xid, key.branch); err != nil || changed == 0 {
+		if changed, err := l.exec(ctx, take, needed.OlderThanMs/1000, key.xid, key.branch); err != nil || changed == 0 {
 			return err
 		}
-		var oldest int64
-		_, err := l.readRow(ctx, []any{&oldest}, "select min(token) from assent_branch where xid = ? and branch like 'cluster %'", ownXID)
-		age = now - oldest
+		statement := "select " + now + " - min(token) from assent_branch where xid = ? and branch like 'cluster %'"
+		_, err := l.readRow(ctx, []any{&age}, statement, ownXID)
 		return err
 	})
 	return age, err

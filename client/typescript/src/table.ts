@@ -93,16 +93,17 @@ export class GuardTable {
     if (!(await this.#findLocation())) return 0;
     const { xid, branch } = await this.recordCluster();
     const { olderThanMs } = await this.client.request<{ olderThanMs: number }>("GET", "/service/prune-age");
-    const now = Math.floor(Date.now() / 1000);
     return Local.run(this.database, async (local) => {
-      const take = `update assent_branch set token = ?, update_time = now() ${WHERE_KEY}
+      // The rows are dated by the database's clock.
+      const now = local.isPostgresql ? "cast(extract(epoch from now()) as bigint)" : "unix_timestamp()";
+      const take = `update assent_branch set token = ${now} - ?, update_time = now() ${WHERE_KEY}
         and (token = 0 or update_time < now() - interval '1' day)`;
-      if ((await local.query(take, now - Math.ceil(olderThanMs / 1000), xid, branch)).count === 0) return 0;
+      if ((await local.query(take, Math.ceil(olderThanMs / 1000), xid, branch)).count === 0) return 0;
       const row = await local.readRow(
-        "select min(token) as oldest from assent_branch where xid = ? and branch like 'cluster %'",
+        `select ${now} - min(token) as age from assent_branch where xid = ? and branch like 'cluster %'`,
         xid,
       );
-      return now - Number(row?.oldest ?? 0);
+      return Number(row?.age ?? 0);
     });
   }
 

@@ -7,18 +7,29 @@
 #include "common/codec/bytes.h"
 #include "node/replica/context.h"
 
-#define DAY_S     (24 * UINT64_C(3600))
+#define HOUR_S    UINT64_C(3600)
+#define DAY_S     (24 * HOUR_S)
 #define AGE_S_MAX (20000 * DAY_S) /* PostgreSQL's intervals end at 2^31 seconds */
 /* Rows are dated by the database's clock, on MariaDB in the time zone of whoever wrote them. */
 #define MARGIN_S   (2 * DAY_S)
 #define TIMEOUT_MS 5000u
 #define PAUSE_MS   5000u /* between two requests, so that the database's connection is mostly free */
 
+/* The state's time stands still between commands, while the rows grow older by the database's clock.  The
+ * margin covers what is less than an hour. */
+static uint64_t measure_idle_s(struct node *node)
+{
+    const int64_t idle_us =
+        MAX(node_elapsed_us(node) - sm_time_us(node->sm), node_now_us() - sm_wall_us(node->sm));
+    return (uint64_t)MAX(idle_us, 0) / 1000000 / HOUR_S * HOUR_S;
+}
+
 int pruning_plan_order(struct node *node, uint64_t age_s, struct prune_order *order, const char **why)
 {
     if (!node->ready || !node_sm_enter(node))
         return ASSENT_BUSY;
     const struct sm_horizon horizon = sm_find_horizon(node->sm);
+    const uint64_t idle_s = measure_idle_s(node);
     order->tag = sm_resources_tag(node->sm);
     node_sm_leave(node);
     if (horizon.lost) {
@@ -26,7 +37,7 @@ int pruning_plan_order(struct node *node, uint64_t age_s, struct prune_order *or
                "transactions";
         return ASSENT_CONFLICT;
     }
-    const uint64_t needed_s = (uint64_t)horizon.age_us / 1000000 + MARGIN_S;
+    const uint64_t needed_s = (uint64_t)horizon.age_us / 1000000 + idle_s + MARGIN_S;
     order->draw = horizon.draw;
     order->age_s = MIN(MAX(age_s, needed_s), AGE_S_MAX);
     return ASSENT_OK;

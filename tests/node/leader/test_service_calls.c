@@ -8,8 +8,10 @@
 
 #include <cmocka.h>
 
+#include "node/leader/resources/pruning.h"
 #include "nodes.h"
 #include "participant.h"
+#include "virtual_clock.h"
 
 static struct participant service;
 
@@ -65,6 +67,20 @@ static void the_age_of_guard_rows_follows_the_retention(void **state)
     reply_expect(http_call(&h, 1, "GET", path, NULL, NULL), 200, "\"olderThanMs\":3628800000}");
 }
 
+/* A transaction that waits for an operator has no timer, so no command may come for weeks. */
+static void the_age_of_guard_rows_grows_while_the_cluster_is_idle(void **state)
+{
+    (void)state;
+    const uint64_t day_s = 24 * UINT64_C(3600);
+    struct prune_order before, after;
+    const char *why;
+    struct node *node = &h.node[0];
+    assert_int_equal(pruning_plan_order(node, 0, &before, &why), ASSENT_OK);
+    virtual_clock_advance_us(50 * day_s * 1000000);
+    assert_int_equal(pruning_plan_order(node, 0, &after, &why), ASSENT_OK);
+    assert_int_equal(after.age_s - before.age_s, 50 * day_s);
+}
+
 static struct reply submit_saga(const char *xid, const char *action)
 {
     char body[512];
@@ -94,6 +110,7 @@ int main(void)
         T(a_probe_reports_only_the_name_of_the_service),
         T(a_probe_ends_when_the_node_stops),
         T(the_age_of_guard_rows_follows_the_retention),
+        T(the_age_of_guard_rows_grows_while_the_cluster_is_idle),
         T(a_compensation_without_the_row_of_its_action_is_flagged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -110,6 +110,7 @@ class Database:
     FOR_UPDATE: ClassVar[str] = " for update"
     NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
     NOW: ClassVar[str]
+    UNIX_TIME: ClassVar[str]  # in seconds
     AGO: ClassVar[str] = "now() - interval '{}' second"
     # Digits or letters that tell apart the tables which one name can stand for on a connection.
     PLACE: ClassVar[str] = "''"

@@ -48,6 +48,7 @@ class MySql(Database):
     COUNTS_ROWS = True
     NO_SNAPSHOT = " lock in share mode"
     NOW = "now(6)"
+    UNIX_TIME = "unix_timestamp()"
     TEXT = "mediumtext"
     ENTER_AT = "call assent_at_begin(?, null, null)"
     KINDS = ("mariadb", "mysql")

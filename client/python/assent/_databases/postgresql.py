@@ -50,6 +50,7 @@ class PostgreSql(Database):
     UPSERT_IF = UPSERT.replace("values (?, ?, ?, ?)", "select ?, ?, {state}, 0 where {condition}")
     PLACE = "cast(pg_catalog.to_regclass('{table}') as oid)"
     NOW = "now()"
+    UNIX_TIME = "cast(extract(epoch from now()) as bigint)"
     KINDS = ("postgresql",)
     HAS_SETTINGS = True
     # A commit runs the query of a held cursor, and fails with it.

@@ -16,6 +16,7 @@ class Sqlite(Database):
     FOR_UPDATE = ""  # the transaction holds the write lock from its start
     AGO = "datetime('now', '-{} seconds')"
     NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
+    UNIX_TIME = "cast(strftime('%s', 'now') as integer)"
 
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         with contextlib.closing(self.connection.cursor()) as cursor:

@@ -45,16 +45,16 @@ async def plan_pruning(handle: object, table: str, cluster: str, needed_seconds:
         if await read_identity(database, table, may_lock=False) is None:
             return 0
         await database.limit_lock_wait()
-        key, now, where = name_cluster_row(cluster), int(time.time()), "where xid = ? and branch = ?"
+        key, where = name_cluster_row(cluster), "where xid = ? and branch = ?"
         is_recent = f"token > 0 and update_time >= {database.AGO.format(DAY_SECONDS)}"
         if await database.execute(f"select 1 from {table} {where} and {is_recent}", *key):
             return 0
         await write_location(database, table, cluster)
-        sql = f"update {table} set token = ?, update_time = {database.NOW} {where}"
-        await database.execute(sql, now - needed_seconds, *key)
-        sql = f"select min(token) from {table} where xid = ? and branch like ?"
+        sql = f"update {table} set token = {database.UNIX_TIME} - ?, update_time = {database.NOW} {where}"
+        await database.execute(sql, needed_seconds, *key)
+        sql = f"select {database.UNIX_TIME} - nullif(min(token), 0) from {table} where xid = ? and branch like ?"
         row = await database.execute(sql, IDENTITY_KEY[0], name_cluster_row("%")[1])
-        return now - int(row[0]) if row and row[0] else 0
+        return int(row[0]) if row and row[0] else 0
 
 
 async def delete_page(handle: object, table: str, age: int, start: str) -> str | None:

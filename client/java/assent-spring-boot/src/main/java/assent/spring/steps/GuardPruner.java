@@ -3,7 +3,6 @@ package assent.spring.steps;
 import assent.client.AssentClient;
 import assent.client.internal.Queries;
 import java.sql.SQLException;
-import java.time.Instant;
 import java.util.List;
 import javax.sql.DataSource;
 
@@ -25,17 +24,19 @@ record GuardPruner(AssentClient client, DataSource source) {
     private long claimTurn() throws SQLException {
         String branch = StepDatabases.CLUSTER_ROW + client.clusterIdentity();
         StepDatabases.runCommitted(source, connection -> StepDatabases.findOrCreateToken(connection, branch, () -> 0));
-        long now = Instant.now().getEpochSecond();
-        long neededFrom = now - client.get("/service/prune-age").required("olderThanMs").asLong() / 1000;
+        long neededAge = client.get("/service/prune-age").required("olderThanMs").asLong() / 1000;
         return StepDatabases.runCommitted(source, connection -> {
-            if (Queries.change(connection, "update assent_branch set token = ?, update_time = now() where xid = ? and branch = ? "
-                    + "and (token = 0 or update_time < now() - interval '1' day)", neededFrom, StepDatabases.OWN_XID,
-                    branch) == 0) {
+            boolean isPostgresql = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
+            // The rows are dated by the database's clock.
+            String now = isPostgresql ? "cast(extract(epoch from now()) as bigint)" : "unix_timestamp()";
+            if (Queries.change(connection, "update assent_branch set token = " + now + " - ?, update_time = now() where xid = ? "
+                    + "and branch = ? and (token = 0 or update_time < now() - interval '1' day)", neededAge,
+                    StepDatabases.OWN_XID, branch) == 0) {
                 return 0L;
             }
-            long oldest = Long.parseLong(Queries.findRow(connection, "select min(token) from assent_branch where xid = ? and "
-                    + "branch like ?", StepDatabases.OWN_XID, StepDatabases.CLUSTER_ROW + "%").get(0));
-            return oldest == 0 ? 0 : now - oldest;
+            return Long.parseLong(Queries.findRow(connection, "select coalesce(" + now + " - nullif(min(token), 0), 0) from "
+                    + "assent_branch where xid = ? and branch like ?", StepDatabases.OWN_XID,
+                    StepDatabases.CLUSTER_ROW + "%").get(0));
         });
     }
 
