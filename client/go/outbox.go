@@ -64,11 +64,20 @@ func (s *Service[Tx]) postToOutbox(ctx context.Context, verb string, data any) e
 	return s.Do(ctx, http.MethodPost, "/resource/"+url.PathEscape(s.config.Resource)+"/outbox/"+verb, fields{}, data)
 }
 
+// avoidSnapshot makes a query of assent_outboxes a locking read. MariaDB refuses to update a row that has changed since
+// the transaction's snapshot. Earlier versions of MySQL grant no such lock with SELECT alone.
+func (l *local[Tx]) avoidSnapshot(query string) string {
+	if l.db.Dialect() == MySQL {
+		return query + " /*M! lock in share mode */ /*!80022 for share */"
+	}
+	return query
+}
+
 // checkTable fails if the service uses another database than the resource, such as a copy, whose table nobody reads.
 // The sender's snapshot may be older than the table. Only a caller may wait for a second connection, however.
 func (s *Service[Tx]) checkTable(ctx context.Context, l *local[Tx], table outboxTable) error {
 	check := func(ctx context.Context, l *local[Tx]) error {
-		const statement = "select 1 from assent_outboxes where namespace = ? and xid_prefix = ?"
+		statement := l.avoidSnapshot("select 1 from assent_outboxes where namespace = ? and xid_prefix = ?")
 		found, err := l.readRow(ctx, []any{new(int)}, statement, s.config.Namespace, table.XIDPrefix)
 		if err == nil && !found {
 			return fmt.Errorf("assent: this database is not the resource %s, or its outbox is newer than the transaction", s.config.Resource)
@@ -93,7 +102,7 @@ func (s *Service[Tx]) findTable(ctx context.Context, l *local[Tx]) (outboxTable,
 		} else if refusal, ok := errors.AsType[*Error](err); ok && refusal.isFinal {
 			return table, err
 		}
-		const statement = "select table_name, xid_prefix from assent_outboxes where namespace = ?"
+		statement := l.avoidSnapshot("select table_name, xid_prefix from assent_outboxes where namespace = ?")
 		if found, _ := l.readRow(ctx, []any{&table.Table, &table.XIDPrefix}, statement, s.config.Namespace); !found {
 			return table, fmt.Errorf("assent: the outbox has no table yet, and the cluster cannot create it: %w", err)
 		}
@@ -133,11 +142,13 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 		}
 		parent, parentBranch = &l.row.xid, &l.row.branch
 	} else if l.role == roleCompensation && !m.isIndependent {
-		found, err := l.readRow(ctx, []any{new(int)}, "select 1 from assent_branch"+whereKey, marker.xid, marker.branch)
-		if err != nil || (found && m.key == nil) {
+		// A plain read would take the snapshot, and a locking read of a missing row would block other branches.
+		found, err := l.put(ctx, marker, row{state: stateBarred})
+		hasSent := found.state == stateConfirmed
+		if err != nil || (hasSent && m.key == nil) {
 			return "", err
 		}
-		if found {
+		if hasSent {
 			parent, parentBranch = &l.row.xid, new(undoPrefix+l.row.branch)
 		}
 	}

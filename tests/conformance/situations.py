@@ -201,6 +201,26 @@ def more_orders_than_connections_commit(shop, _):
 
 
 @add_to(ALONE)
+def a_send_takes_no_snapshot(shop, id):
+    """From version 11.6, MariaDB would refuse a later update of a row that has changed since.  It is the first send."""
+    if shop.world.server.resource["kind"] == "postgresql":
+        return
+    outside, hook, observed = shop.world.outside, f"/{draw_id()}", []
+    url = f"{outside.url}/{id}"
+
+    def observe(request):
+        """The leader's own reads are short."""
+        observed.append(any("\\n0 read views open" in shop.execute("show engine innodb status") for _ in range(20)))
+        return Response(200)
+
+    with outside.intercept(hook, observe, ALL):
+        check(shop.order(draw_id(), step("send", id, url=url), step("hook", id, url=outside.url + hook)), "committed")
+        check(shop.order(id, step("book", id, send=url, hook=outside.url + hook), FAIL), "rolled back")
+        check_end(shop, id, "ROLLED_BACK", list_undone(id))
+    check(observed, [True] * 3)  # in the caller, the step and its compensation
+
+
+@add_to(ALONE)
 def messages_follow_the_decision(shop, id):
     url, undone, last = f"{shop.world.outside.url}/{id}", draw_id(), draw_id()
     check(shop.order(id, step("book", id, send=url), step("send", id, url=url)), "committed")
@@ -503,6 +523,9 @@ def old_guard_rows_are_pruned_after_a_restart(shop, _, id):
     shop.execute(f"update assent_branch set update_time = {old} where xid = 'assent-steps'; "
                  "insert into assent_branch (xid, branch, state, token, create_time, update_time) values " +
                  ", ".join(f"('{id}', '{branch}', {state}, 0, {time}, {time})" for branch, (state, time) in rows.items()))
+    if is_postgresql := shop.world.server.resource["kind"] == "postgresql":  # its clock seems a day behind the service's
+        shop.execute("create function public.now() returns timestamptz return pg_catalog.now() - interval '1' day; "
+                     f"alter database {shop.name} set search_path = public, pg_catalog")
     shop.revive()
 
     def list_branches():
@@ -510,3 +533,7 @@ def old_guard_rows_are_pruned_after_a_restart(shop, _, id):
 
     until(lambda: "old" not in list_branches(), "the old row is deleted")
     check(list_branches(), ["consumer:old", "recent", "unfinished"])
+    if is_postgresql:
+        needed_days = shop.execute("select round((extract(epoch from now()) - token) / 86400) from assent_branch "
+                                   "where branch like 'cluster %'; drop function public.now()")
+        check(needed_days, "30")

@@ -465,8 +465,63 @@ def test_senders_insert_rows_while_their_table_changes_its_cluster(assent_client
                 proxy.faults[f"resource/{server.name}/outbox/{verb}"] = refuse(status, code)
             prefix = assent_client.request("POST", f"resource/{server.name}/outbox/claim")["xidPrefix"]
             xids = [send(running, 1), send(assent.Outbox(client, server.name), 2)]
-            assert all(xid.startswith(prefix) for xid in xids) and assent_client.state(xids[1], wait=100).status == "COMMITTED"
+            assert xids[0].startswith(prefix) == (server.name == "postgresql")  # on MariaDB only a notification reveals it
+            assert xids[1].startswith(prefix) and assent_client.state(xids[1], wait=100).status == "COMMITTED"
             assert receiver == [0, 1, 2]
+
+
+@pytest.mark.parametrize("is_cluster_down", [False, True])
+def test_a_send_leaves_later_updates_alone_under_snapshot_isolation(assent_client, resources, receiver, proxy, is_cluster_down,
+                                                                    monkeypatch):
+    monkeypatch.setattr("assent._outbox.outbox.ASK_SECONDS", 0.2 if is_cluster_down else 90)
+    server, table = resources[1], f"sold{secrets.token_hex(4)}"
+    server.run(f"create table {table} select 0 as count")
+    assent_client.request("POST", f"resource/{server.name}/outbox/create")
+    if is_cluster_down:
+        proxy.faults[f"resource/{server.name}/outbox/create"] = refuse(503, "NO_LEADER")
+    with assent.Client(proxy.url, namespace=assent_client._transport.namespace, timeout=90) as client:
+        outbox = assent.Outbox(client, server.name)
+        for number in range(2):
+            with open_session(server) as session, session.begin():
+                session.execute(sqlalchemy.text("set innodb_snapshot_isolation = on"))
+                outbox.send(session, receiver.url, number, key="k")
+                server.run(f"update {table} set count = count + 1")
+                session.execute(sqlalchemy.text(f"update {table} set count = count + 1"))
+        until(lambda: receiver == [0, 1], "both messages arrive")
+    assert server.run(f"select count from {table}")[0][0] == 4
+    server.run(f"drop table {table}")
+
+
+def test_a_sender_that_has_missed_the_owners_row_does_not_block_its_creation(assent_client, resources, receiver, monkeypatch):
+    """A slow cluster makes the first send look for that row, which locks the gap for it."""
+    server, outbox = resources[1], assent.Outbox(assent_client, resources[1].name)
+    assent_client.request("POST", f"resource/{server.name}/outbox/create")
+    remove_table(assent_client, server.name)
+    post, refusals = outbox._post, [assent.Error("UNREACHABLE", "timed out")]
+
+    async def post_after_a_timeout(*arguments):
+        if refusals:
+            raise refusals.pop()
+        return await post(*arguments)
+
+    monkeypatch.setattr(outbox, "_post", post_after_a_timeout)
+    with open_session(server) as session, session.begin():
+        outbox.send(session, receiver.url, 1)
+    until(lambda: receiver == [1], "the message arrives")
+
+
+def test_a_sender_on_mariadb_learns_of_a_new_owner(assent_client, resources, receiver):
+    server = resources[1]
+    outbox = assent.Outbox(assent_client, server.name)
+
+    def send():
+        with open_session(server) as session, session.begin():
+            return outbox.send(session, receiver.url, 1, key="k")
+
+    send()
+    prefix = assent_client.request("POST", f"resource/{server.name}/outbox/claim")["xidPrefix"]
+    xid = until(lambda: (xid := send()).startswith(prefix) and xid, "an xid has the new prefix")
+    assert assent_client.state(xid, wait=100).status == "COMMITTED"
 
 
 def test_alembic_generates_no_drop_of_our_tables(assent_client, resources):

@@ -3,11 +3,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { readContext } from "./context.js";
 import type { Core } from "./core.js";
 import { AssentError, hasCode } from "./errors.js";
-import { Local, STATE, WHERE_KEY } from "./local.js";
+import { Local, STATE } from "./local.js";
 import { drawId } from "./signature.js";
 
 const CREATE_TIMEOUT_MS = 2000;
 const NOTIFY_PAUSE_MS = 200;
+/**
+ * MariaDB refuses to update a row that has changed since the transaction's snapshot, which a plain read would take.
+ * Earlier versions of MySQL grant no such lock with SELECT alone.
+ */
+const NO_SNAPSHOT = "/*M! lock in share mode */ /*!80022 for share */";
 
 export interface SendOptions {
   /** Messages with one key, of up to 128 bytes, are delivered in the order of their commits. */
@@ -47,8 +52,9 @@ export class Outbox<Tx> {
     const created = await this.#post("create").catch((error: unknown) => {
       if (error instanceof AssentError && error.isFinal && error.code !== "NAMESPACE_MOVED") throw error;
     });
+    const query = "select table_name, xid_prefix from assent_outboxes where namespace = ?";
     const read = (reader: Local<unknown>): ReturnType<typeof local.readRow> =>
-      reader.readRow("select table_name, xid_prefix from assent_outboxes where namespace = ?", namespace);
+      reader.readRow(reader.isPostgresql ? query : `${query} ${NO_SNAPSHOT}`, namespace);
     // The sender's snapshot may be older than the table. Only a caller may wait for a second connection, however.
     const row = await (local.pool === "steps" ? read(local) : Local.run(this.core.database, read));
     if (!row || (created && created.xidPrefix !== row.xid_prefix)) {
@@ -94,7 +100,8 @@ export class Outbox<Tx> {
     } else if (
       marker &&
       step.role === "cancel" &&
-      (await local.readRow(`select 1 from assent_branch ${WHERE_KEY}`, marker.xid, marker.branch))
+      // A plain read would take the snapshot, and a locking read of a missing row would block other branches.
+      (await local.put(marker, STATE.barred)).state === STATE.confirmed
     ) {
       if (key === undefined) return undefined;
       parent = [step.key.xid, `!undo:${step.key.branch}`]; // the leader may discard it with the row of the step

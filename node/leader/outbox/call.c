@@ -28,7 +28,7 @@ struct call {
     struct outbox_table table;
     struct sm_binding found;
     struct raftlog_propose propose;
-    bool created, proposing, for_all;
+    bool created, proposing, for_all, is_postgresql;
     uint32_t limit;
 };
 
@@ -126,22 +126,32 @@ static void wake_table(const struct call *c)
 
 /* ---- create, claim and remove ---- */
 
-static void on_claimed(void *data, const struct databases_answer *answer)
+static void respond_with_table(struct call *c, const char *name)
 {
-    struct call *c = data;
     struct codec_writer w;
-    if (!take_response(c, answer))
-        return;
-    if (*outbox_get_text(answer, 0, 0) == 0) {
-        refuse_foreign_table(c);
-        return;
-    }
     wake_table(c);
     open_table_result(&w, c, 3);
-    codec_pair_cstr(&w, "table", outbox_get_text(answer, 0, 1));
+    codec_pair_cstr(&w, "table", name);
     codec_pair_cstr(&w, "xidPrefix", c->table.stored.xid_prefix);
     codec_pair_cstr(&w, "location", c->found.location);
     finish_call(c, ASSENT_OK, &w, NULL);
+}
+
+static void on_claimed(void *data, const struct databases_answer *answer)
+{
+    struct call *c = data;
+    /* On MariaDB the asking sender may itself hold the lock, since it has looked for the owner's row.  The probe has
+     * found no other owner, and the relay claims the table before it reads a row. */
+    if (answer->outcome == SM_OUTCOME_ONGOING && c->kind == OUTBOX_CALL_CREATE && !c->is_postgresql) {
+        c->job.request = NULL;
+        respond_with_table(c, c->table.name);
+    } else if (!take_response(c, answer)) {
+        return;
+    } else if (*outbox_get_text(answer, 0, 0) == 0) {
+        refuse_foreign_table(c);
+    } else {
+        respond_with_table(c, outbox_get_text(answer, 0, 1));
+    }
 }
 
 static void claim_table(struct relay_job *job)
@@ -157,7 +167,10 @@ static void claim_table(struct relay_job *job)
     }
     bool registered = false;
     if (node_sm_enter(c->node)) {
+        struct sm_resource resource;
         registered = sm_outbox_load(c->node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
+        c->is_postgresql = !sm_resource(c->node->sm, bytes_of(known->resource), &resource) ||
+                           bytes_equal(resource.kind, bytes_of("postgresql"));
         node_sm_leave(c->node);
     }
     if (!registered || c->node->relay->removals > 0) {

@@ -301,8 +301,13 @@ class Rows:
 
     async def find_undone_send(self) -> Call | None:
         """If the call undoes work that has sent such a message, return the parent of its own messages."""
-        call, sql = self._call, f"select 1 from {self._table} where xid = ? and branch = ?"
-        if call.op != "cancel" or not await self._database.execute(sql, *self._name_send_marker()):
+        call, database, marker = self._call, self._database, self._name_send_marker()
+        if call.op != "cancel":
+            return None
+        # A plain read would take the snapshot, and a locking read of a missing row would block other branches.
+        await database.execute(database.UPSERT.format(table=self._table), *marker, TOMBSTONE, 0)
+        sql = f"select 1 from {self._table} where xid = ? and branch = ? and state = {CONFIRMED}{database.NO_SNAPSHOT}"
+        if not await database.execute(sql, *marker):
             return None
         return Call(xid=call.xid, branch=(UNDO + call.branch)[:BRANCH_CHARACTERS_MAX], op=call.op)
 

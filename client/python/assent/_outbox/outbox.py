@@ -26,7 +26,7 @@ from .._protocol.requests import post_undecided
 from .._protocol.transport import quote
 from .._transactions.client import AsyncClient, BaseClient, Client, Step, list_fields
 from .message import Message, create_message
-from .table import Sender, Table, is_newer_than_snapshot, read_table, stamp_rows
+from .table import Sender, Table, find_created_table, read_table, stamp_rows
 
 SAGA_URL = "saga:"
 NO_FRAMEWORK = "send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()"
@@ -109,15 +109,11 @@ class BaseOutbox[C: BaseClient]:
             if table is not None and table.resource == self._resource:
                 return table
             created = await self._post(self._resource, "create", None)
-        name, prefix = created["table"], created["xidPrefix"]
-        if (table := await read_table(sender, namespace, name)) is not None and table.xid_prefix == prefix:
-            return table
-        is_new = await is_newer_than_snapshot(sender, name)
-        return Table("", namespace, name, self._resource, prefix, "") if is_new else None
+        return await find_created_table(sender, namespace, created)
 
     async def _follow_table(self, sender: Sender, known: Table | None) -> Table | None:
         """The same table under a new owner, which has claimed it and so drains it."""
-        if known is None or not known.location:
+        if known is None or not known.location or not isinstance(sender.database, PostgreSql):
             return None
         table = await read_table(sender, known.namespace, known.name)
         is_same = table is not None and table != known and table.name == known.name and table.location == known.location
@@ -137,7 +133,7 @@ class BaseOutbox[C: BaseClient]:
             return await table.insert(sender, message, parent)
         except Exception as error:
             self._table = None  # it may have been dropped
-            if read_error_code(error) in ("42P01", "3F000"):  # PostgreSQL lacks the table
+            if read_error_code(error) in ("42P01", "3F000", 1146):  # the database lacks the table
                 raise Error("INVALID", NO_TABLE.format(self._resource)) from error
             raise
 
@@ -150,10 +146,10 @@ class BaseOutbox[C: BaseClient]:
         if xid is None or table is None:
             raise Error("INVALID", NO_TABLE.format(self._resource))
         pending.tables[self] = table
-        if table.owners:  # or the transaction cannot read its own rows
+        if table.owners:
             self._table = table
-            if message.ordering_key is not None and not isinstance(sender.database, PostgreSql):
-                pending.unstamped.setdefault(table.name, []).append(xid)
+        if message.ordering_key is not None and not isinstance(sender.database, PostgreSql):
+            pending.unstamped.setdefault(table.name, []).append(xid)
         return xid
 
     def _notify_leader(self, table: Table) -> None:
@@ -172,7 +168,8 @@ class BaseOutbox[C: BaseClient]:
     async def _notify(self, table: Table, begun: float) -> None:
         try:
             try:
-                await self._post(table.resource, "notify", ASK_SECONDS)
+                if (await self._post(table.resource, "notify", ASK_SECONDS))["xidPrefix"] != table.xid_prefix:
+                    self._table = None  # it has a new owner
             except Error as error:
                 if error.code != "NOT_FOUND":
                     raise

@@ -1,9 +1,10 @@
 """The statements on an outbox table; docs/reference/outbox.md describes it."""
 
 import base64
+import contextlib
 import secrets
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from .._base import json as _json
@@ -24,7 +25,10 @@ POSTGRESQL_VALUES = ", ".join(
 # Each row gets the next value of AUTO_INCREMENT.  One that a savepoint has rolled back leaves a row without a message.
 STAMP = "insert into {table} (xid, url) {rows} on duplicate key update position = values(position)"
 STAMP_ROWS_MAX = 1000
-ER_NEWER_THAN_SNAPSHOT = 1412
+ER_NEWER_THAN_SNAPSHOT = (1412, 159)  # a strict session gets InnoDB's own number
+# A plain read would take the transaction's snapshot, and MariaDB refuses to update a row that has changed since.
+# Earlier versions of MySQL grant no such lock with SELECT alone.
+NO_SNAPSHOT = "/*M! lock in share mode */ /*!80022 for share */"
 
 
 class Sender(Protocol):
@@ -53,7 +57,7 @@ def build_parent_columns(parent: Call | None) -> tuple[str | None, str | None]:
 class Table(NamedTuple):
     """What the database's row in `assent_outboxes` says."""
 
-    owners: str  # empty if the table is newer than the transaction's snapshot, which cannot read that row
+    owners: str  # empty if the table is newer than the snapshot of a transaction on PostgreSQL, which hides that row
     namespace: str
     name: str
     resource: str
@@ -61,7 +65,7 @@ class Table(NamedTuple):
     location: str  # on PostgreSQL, the POSTGRESQL_SERVER at which the recorded location was verified
 
     async def insert(self, sender: Sender, message: Message, parent: Call | None) -> str | None:
-        """Return the row's xid, or None if the connection leads to a copy, or another cluster has taken the table."""
+        """Return the row's xid, or None if the connection leads to a copy, or on PostgreSQL if the owner has changed."""
         suffix = secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
         xid = message.xid or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{suffix}"
         values = (
@@ -74,26 +78,27 @@ class Table(NamedTuple):
             _json.encode(message.step_fields) if message.step_fields else None,
             *build_parent_columns(parent),
         )
-        insert, owner = f"insert into {self.name} ({COLUMNS})", (self.namespace, self.xid_prefix)
-        source = f"from {self.owners} where namespace = ? and xid_prefix = ?"
+        insert = f"insert into {self.name} ({COLUMNS})"
         if isinstance(sender.database, PostgreSql):
             if not self.owners:
                 await sender.change(f"{insert} values ({POSTGRESQL_VALUES})", *values)
                 return xid
             server = POSTGRESQL_SERVER if self.location else "''"
+            source = f"from {self.owners} where namespace = ? and xid_prefix = ?"
             sql = f"{insert} select {POSTGRESQL_VALUES} {source} and cast(? as text) = {server}"
-            return xid if await sender.change(sql, *values, *owner, self.location) else None
-        source += f" and location = {MYSQL_LOCATION}" if self.location else ""
-        found, check = None, (f"select last_insert_id() {source}", *owner)
-        with suppress_codes(*ER_UNUSABLE):  # INSERT ... SELECT would lock the owner's row
-            found = await (sender.query(*check) if self.owners else sender.query("select last_insert_id()"))
-        if found is None:
+            return xid if await sender.change(sql, *values, self.namespace, self.xid_prefix, self.location) else None
+        if (found := await check_mysql_location(sender, self.location)) is None:
             return None
         marks, encoded = zip(*map(protect_text, values), strict=True)
         await sender.change(f"{insert} values ({', '.join(marks)})", *encoded)
         if found[0]:  # the application may still read it
             await sender.database.execute("do last_insert_id(?)", found[0])
         return xid
+
+
+async def check_mysql_location(sender: Sender, location: str) -> Any:
+    """Return a row with the last generated id, or None in another database.  It reads no table."""
+    return await sender.query(f"select last_insert_id() from dual where {MYSQL_LOCATION} = ?", location)
 
 
 def protect_text(value: object) -> tuple[str, object]:
@@ -121,12 +126,12 @@ async def find_postgresql_owners(sender: Sender, created: str | None) -> str | N
 
 async def read_table(sender: Sender, namespace: str, created: str | None) -> Table | None:
     """Find the namespace's table in the sender's database.  `created` is its name, if the cluster has given that."""
-    select = "select table_name, resource, xid_prefix, location"
+    select = "select table_name, resource, xid_prefix"
     if isinstance(sender.database, PostgreSql):
         if not (owners := await find_postgresql_owners(sender, created)):
             return None
         may_insert = "pg_catalog.has_table_privilege(pg_catalog.to_regclass(table_name), 'insert')"
-        row = await sender.query(f"{select}, {may_insert} from {owners} where namespace = ?", namespace)
+        row = await sender.query(f"{select}, location, {may_insert} from {owners} where namespace = ?", namespace)
         if row and row[4] is False:
             raise describe_denial(f"INSERT on {row[0]}")
         if not row or not row[4]:
@@ -134,43 +139,64 @@ async def read_table(sender: Sender, namespace: str, created: str | None) -> Tab
         verify = f"select {POSTGRESQL_SERVER} where {POSTGRESQL_LOCATION} = cast(? as text)"
         server = await sender.query(verify, row[3]) if row[3] else [""]
         return Table(owners, namespace, row[0], row[1], row[2], server[0]) if server else None
-    try:
-        if row := await sender.query(f"{select} from {OWNERS} where namespace = ?", namespace):
-            await sender.database.execute(STAMP.format(table=row[0], rows="select '', '' from dual where false"))
-    except Exception as error:
-        if read_error_code(error) in ER_DENIED:
-            grants = f"SELECT on {OWNERS}, and SELECT, INSERT and UPDATE on {created or 'its table'}"
-            raise describe_denial(grants) from error
-        if read_error_code(error) not in ER_UNUSABLE:
-            raise
-        return None
+    row = None
+    with translate_denial(created), suppress_codes(*ER_UNUSABLE):
+        sql = f"{select}, coalesce(nullif(location, ''), {MYSQL_LOCATION}) from {OWNERS} where namespace = ?"
+        if found := await sender.query(f"{sql} {NO_SNAPSHOT}", namespace):
+            await check_mysql_privileges(sender, found[0])
+            row = found
     return Table(OWNERS, namespace, *row) if row else None
 
 
-async def is_newer_than_snapshot(sender: Sender, table: str) -> bool:
-    """Whether the sender's database has got the table during this transaction, as with an application's first send."""
-    if isinstance(sender.database, PostgreSql):
-        found = await sender.query(
-            "select pg_catalog.has_table_privilege(id, 'insert') from pg_catalog.to_regclass(cast(? as text)) id "
-            "where id is not null and not exists (select from pg_catalog.pg_class where oid = id)",
-            table,
-        )
-        if found and not found[0]:
-            raise describe_denial(f"INSERT on {table}")
-        return found is not None
+@contextlib.contextmanager
+def translate_denial(table: str | None) -> Iterator[None]:
     try:
-        await sender.query(f"select 1 from {table} where xid = ''")
+        yield
     except Exception as error:
-        if read_error_code(error) not in (*ER_UNUSABLE, *ER_DENIED):
+        if read_error_code(error) not in ER_DENIED:
             raise
-        return read_error_code(error) == ER_NEWER_THAN_SNAPSHOT
-    return False
+        grants = f"SELECT on {OWNERS}, and SELECT, INSERT and UPDATE on {table or 'its table'}"
+        raise describe_denial(grants) from error
+
+
+async def check_mysql_privileges(sender: Sender, table: str) -> None:
+    """Those that the commit needs, and a start during an outage.  It touches no row."""
+    await sender.query(f"select 1 from {OWNERS} where false")
+    await sender.database.execute(STAMP.format(table=table, rows="select '', '' from dual where false"))
+
+
+async def find_created_table(sender: Sender, namespace: str, created: Mapping[str, Any]) -> Table | None:
+    """The table that the cluster has just named, if it is in the sender's database."""
+    name, resource, prefix = created["table"], created["resource"], created["xidPrefix"]
+    is_postgresql = isinstance(sender.database, PostgreSql)
+    if not is_postgresql and (location := created.get("location")):
+        if await check_mysql_location(sender, location) is None:
+            return None
+        with translate_denial(name):
+            await check_mysql_privileges(sender, name)
+        return Table(OWNERS, namespace, name, resource, prefix, location)
+    if (table := await read_table(sender, namespace, name)) is not None and table.xid_prefix == prefix:
+        return table
+    is_new = is_postgresql and await is_newer_than_snapshot(sender, name)
+    return Table("", namespace, name, resource, prefix, "") if is_new else None
+
+
+async def is_newer_than_snapshot(sender: Sender, table: str) -> bool:
+    """Whether PostgreSQL has got the table during this transaction, as with an application's first send."""
+    found = await sender.query(
+        "select pg_catalog.has_table_privilege(id, 'insert') from pg_catalog.to_regclass(cast(? as text)) id "
+        "where id is not null and not exists (select from pg_catalog.pg_class where oid = id)",
+        table,
+    )
+    if found and not found[0]:
+        raise describe_denial(f"INSERT on {table}")
+    return found is not None
 
 
 async def stamp_rows(database: Database, table: str, xids: Sequence[str]) -> None:
     """On MariaDB and MySQL, give the rows their final positions.  PostgreSQL has a deferred trigger for that."""
     for start in range(0, len(xids), STAMP_ROWS_MAX):
         part = xids[start : start + STAMP_ROWS_MAX]
-        await database.execute(
-            STAMP.format(table=table, rows="values " + ", ".join(["(?, 'void:')"] * len(part))), *part
-        )
+        rows = "values " + ", ".join(["(?, 'void:')"] * len(part))
+        with suppress_codes(*ER_NEWER_THAN_SNAPSHOT):  # such a transaction can insert, but not find its rows again
+            await database.execute(STAMP.format(table=table, rows=rows), *part)

@@ -162,8 +162,7 @@ class OutboxTest extends OutboxFixture {
     @ParameterizedTest
     @CsvSource({"bank-a, jpa", "bank-b, jpa", "bank-a, jdbc", "bank-b, jdbc", "bank-b, jta", "bank-b, bean"})
     void aLockThatAHookTakesCountsForTheOrder(String resource, String kind) throws Exception {
-        // With snapshot isolation, MariaDB would refuse the change of a row that has changed since the send.
-        String database = resource.equals("bank-a") ? POSTGRESQL : MARIADB + "?transactionIsolation=READ-COMMITTED";
+        String database = resource.equals("bank-a") ? POSTGRESQL : MARIADB + "?sessionVariables=innodb_snapshot_isolation=ON";
         int account = World.openAccount(database);
         CLIENT.post("/resource/" + resource + "/outbox/create", Map.of());
         try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
@@ -203,18 +202,29 @@ class OutboxTest extends OutboxFixture {
 
     @Test
     void aSenderFollowsItsTableToANewOwnerWithoutARequest() throws Exception {
-        DataSource source = World.plain(MARIADB);
+        DataSource source = World.plain(POSTGRESQL);
         PlatformTransactionManager manager = new JdbcTransactionManager(source);
         AssentClient client = AssentClient.builder(World.NODES).namespace("moving").build();
-        client.post("/resource/bank-b/outbox/create", Map.of());
+        client.post("/resource/bank-a/outbox/create", Map.of());
         Outbox outbox;
         try (LossyProxy proxy = new LossyProxy("/none")) {
-            outbox = new Outbox(AssentClient.builder(proxy.address()).namespace("moving").build(), "bank-b", source);
+            outbox = new Outbox(AssentClient.builder(proxy.address()).namespace("moving").build(), "bank-a", source);
             commit(manager, () -> outbox.send(url, key, 1));
         }
-        String prefix = client.post("/resource/bank-b/outbox/claim", Map.of()).path("xidPrefix").asText();
+        String prefix = client.post("/resource/bank-a/outbox/claim", Map.of()).path("xidPrefix").asText();
         commit(manager, () -> assertTrue(outbox.send(url, key, 2).startsWith(prefix)));
         assertDelivered(1, 2);
+    }
+
+    @Test
+    void onMariadbASenderLearnsOfANewOwnerFromItsNotification() throws Exception {
+        DataSource source = World.plain(MARIADB);
+        TransactionTemplate template = new TransactionTemplate(new JdbcTransactionManager(source));
+        AssentClient client = World.client("claimed");
+        Outbox outbox = new Outbox(client, "bank-b", source);
+        template.execute(status -> outbox.send(url, key, 1));
+        String prefix = client.post("/resource/bank-b/outbox/claim", Map.of()).path("xidPrefix").asText();
+        World.await("an xid has the new prefix", () -> template.execute(status -> outbox.send(url, key, 2)).startsWith(prefix));
     }
 
     @ParameterizedTest

@@ -19,7 +19,8 @@ import java.util.StringJoiner;
 /**
  * An outbox table, as the database's row in {@code assent_outboxes} describes it; see docs/reference/outbox.md. On PostgreSQL,
  * {@code location} is the {@link #POSTGRESQL_SERVER} at which the recorded location was verified. {@code owners} is null for a
- * table that is newer than the transaction's snapshot, which hides that row.
+ * table that is newer than the transaction's snapshot, which hides that row. On MariaDB and MySQL a send checks only the location,
+ * because a read of that row would take the snapshot, and MariaDB refuses to update a row that has changed since.
  */
 record OutboxTable(String owners, String namespace, String name, String resource, String xidPrefix, String location) {
     /** As in node/databases/identify.c. */
@@ -31,7 +32,9 @@ record OutboxTable(String owners, String namespace, String name, String resource
     private static final String POSTGRESQL_SERVER = "pg_catalog.encode(pg_catalog.timestamptz_send("
             + "pg_catalog.pg_postmaster_start_time()), 'hex') || pg_catalog.current_database()";
     private static final String OWNERS = "assent_outboxes";
-    private static final String SELECT = "select table_name, resource, xid_prefix, location";
+    private static final String SELECT = "select table_name, resource, xid_prefix, ";
+    /** Earlier versions of MySQL grant no such lock with SELECT alone. */
+    private static final String NO_SNAPSHOT = " /*M! lock in share mode */ /*!80022 for share */";
     private static final List<String> COLUMNS = List.of("xid", "url", "ordering_key", "payload", "headers", "options",
             "step_options", "parent", "parent_branch", "payload_bytes");
     /** Each row gets the next value of AUTO_INCREMENT. One that a savepoint has rolled back leaves a row without a message. */
@@ -40,6 +43,8 @@ record OutboxTable(String owners, String namespace, String name, String resource
     private static final Set<Integer> ER_DENIED = Set.of(1142, 1143);
     private static final int ER_NO_TABLE = 1146;
     private static final int ER_NEWER_THAN_SNAPSHOT = 1412;
+    /** A strict session gets InnoDB's own number for the same cause. */
+    private static final Set<Integer> ER_UNSTAMPABLE = Set.of(ER_NEWER_THAN_SNAPSHOT, 159);
     private static final Set<Integer> ER_UNUSABLE = Set.of(ER_NO_TABLE, ER_NEWER_THAN_SNAPSHOT);
     private static final SecureRandom RANDOM = new SecureRandom();
 
@@ -56,22 +61,49 @@ record OutboxTable(String owners, String namespace, String name, String resource
             return readInPostgresql(connection, namespace, created);
         }
         try {
-            List<String> row = query(connection, SELECT + " from " + OWNERS + " where namespace = ?", namespace);
+            List<String> row = query(connection, SELECT + "coalesce(nullif(location, ''), " + MYSQL_LOCATION + ") from " + OWNERS
+                    + " where namespace = ?" + NO_SNAPSHOT, namespace);
             if (row == null) {
                 return null;
             }
-            change(connection, STAMP.formatted(row.get(0), "select '', '' from dual where false"), List.of());
+            checkPrivileges(connection, row.get(0));
             return new OutboxTable(OWNERS, namespace, row.get(0), row.get(1), row.get(2), row.get(3));
         } catch (SQLException e) {
             if (ER_DENIED.contains(e.getErrorCode())) {
-                throw new Denied("SELECT on " + OWNERS + ", and SELECT, INSERT and UPDATE on "
-                        + (created != null ? created : "its table"));
+                throw describeDenial(created != null ? created : "its table");
             }
             if (ER_UNUSABLE.contains(e.getErrorCode())) {
                 return null;
             }
             throw e;
         }
+    }
+
+    /** On MariaDB and MySQL, those that the commit needs, and a start during an outage. It touches no row. */
+    private static void checkPrivileges(Connection connection, String table) throws SQLException, Denied {
+        try {
+            query(connection, "select 1 from " + OWNERS + " where false");
+            change(connection, STAMP.formatted(table, "select '', '' from dual where false"), List.of());
+        } catch (SQLException e) {
+            if (ER_DENIED.contains(e.getErrorCode())) {
+                throw describeDenial(table);
+            }
+            throw e;
+        }
+    }
+
+    private static Denied describeDenial(String table) {
+        return new Denied("SELECT on " + OWNERS + ", and SELECT, INSERT and UPDATE on " + table);
+    }
+
+    /** The table that the cluster has just named, if the connection leads to that database of MariaDB or MySQL; or null. */
+    static OutboxTable locate(Connection connection, String namespace, String name, String resource, String xidPrefix,
+            String location) throws SQLException, Denied {
+        if (!location.equals(query(connection, "select " + MYSQL_LOCATION).get(0))) {
+            return null;
+        }
+        checkPrivileges(connection, name);
+        return new OutboxTable(OWNERS, namespace, name, resource, xidPrefix, location);
     }
 
     /** Without an error, which would end the transaction. */
@@ -87,8 +119,9 @@ record OutboxTable(String owners, String namespace, String name, String resource
         if (!owners.get(1).equals("true")) {
             throw new Denied("SELECT on " + owners.get(0));
         }
-        List<String> row = query(connection, SELECT + ", pg_catalog.has_table_privilege(pg_catalog.to_regclass(table_name), "
-                + "'insert')::text from " + owners.get(0) + " where namespace = ?", namespace);
+        List<String> row = query(connection, SELECT + "location, pg_catalog.has_table_privilege("
+                + "pg_catalog.to_regclass(table_name), 'insert')::text from " + owners.get(0) + " where namespace = ?",
+                namespace);
         if (row == null || row.get(4) == null) {
             return null;
         }
@@ -111,18 +144,17 @@ record OutboxTable(String owners, String namespace, String name, String resource
 
     /** This table under a new owner, which has claimed it and so drains it; null if it has none. */
     OutboxTable findNewOwner(Connection connection) throws SQLException, Denied {
-        OutboxTable found = location.isEmpty() ? null : read(connection, namespace, name);
+        OutboxTable found = location.isEmpty() || !GuardRows.isPostgresql(connection) ? null : read(connection, namespace, name);
         return found != null && !found.equals(this) && found.name.equals(name) && found.location.equals(location) ? found : null;
     }
 
     /**
-     * Returns the row's xid, or null if the connection does not lead to this table. A copy of the database, and one whose table
-     * another cluster has taken, have no such owner.
+     * Returns the row's xid, or null if the connection does not lead to this table. A copy of the database has another
+     * location. On PostgreSQL, a table that another cluster has taken refuses the row too.
      */
     String insert(Connection connection, OutboxMessage message, Map<String, String> options, String parent, String branch)
             throws SQLException {
         boolean postgresql = GuardRows.isPostgresql(connection);
-        String owner = " from " + owners + " where namespace = ? and xid_prefix = ?";
         boolean isSaga = message.sagaXid != null; // its row has no options, so the trace is in its headers
         String xid = isSaga ? message.sagaXid : drawXid();
         Object[] cells = {xid, message.url, message.orderingKey, message.json,
@@ -145,19 +177,12 @@ record OutboxTable(String owners, String namespace, String name, String resource
             return xid;
         } else if (postgresql) {
             values.addAll(List.of(namespace, xidPrefix, location));
-            return change(connection, insert + "select " + marks + owner + " and ? = "
+            return change(connection, insert + "select " + marks + " from " + owners
+                    + " where namespace = ? and xid_prefix = ? and ? = "
                     + (location.isEmpty() ? "''" : POSTGRESQL_SERVER), values) > 0 ? xid : null;
         }
-        List<String> lastId;
-        try { // INSERT ... SELECT would lock the owner's row
-            lastId = owners == null ? query(connection, "select last_insert_id()") : query(connection, "select last_insert_id()"
-                    + owner + (location.isEmpty() ? "" : " and location = " + MYSQL_LOCATION), namespace, xidPrefix);
-        } catch (SQLException e) {
-            if (ER_UNUSABLE.contains(e.getErrorCode())) {
-                return null;
-            }
-            throw e;
-        }
+        List<String> lastId = location.isEmpty() ? query(connection, "select last_insert_id()")
+                : query(connection, "select last_insert_id() from dual where " + MYSQL_LOCATION + " = ?", location);
         if (lastId == null) {
             return null;
         }
@@ -170,13 +195,16 @@ record OutboxTable(String owners, String namespace, String name, String resource
 
     /** On MariaDB and MySQL, gives the rows their final positions. PostgreSQL has a deferred trigger for that. */
     void stamp(Connection connection, List<String> xids) throws SQLException {
-        if (owners == null) { // InnoDB lets such a transaction insert, but not find its rows again
-            return;
-        }
         for (int start = 0; start < xids.size(); start += STAMP_ROWS_MAX) {
             List<String> part = xids.subList(start, Math.min(xids.size(), start + STAMP_ROWS_MAX));
             String rows = String.join(", ", Collections.nCopies(part.size(), "(?, 'void:')"));
-            change(connection, STAMP.formatted(name, "values " + rows), part);
+            try {
+                change(connection, STAMP.formatted(name, "values " + rows), part);
+            } catch (SQLException e) {
+                if (!ER_UNSTAMPABLE.contains(e.getErrorCode())) { // such a transaction can insert, but not find its rows again
+                    throw e;
+                }
+            }
         }
     }
 

@@ -95,7 +95,8 @@ public final class OutboxWriter {
             if (connection.getAutoCommit()) {
                 throw new IllegalStateException("a message needs an open transaction, but the connection is in auto-commit");
             }
-            Call cancel = message.isIndependent ? null : WaitingMessages.findCancelOfSender(connection);
+            Call cancel = message.isIndependent ? null
+                    : WaitingMessages.findCancelOfSender(connection, GuardRows.isPostgresql(connection));
             if (cancel != null && message.orderingKey == null) {
                 return DISCARDED;
             }
@@ -236,15 +237,24 @@ public final class OutboxWriter {
         }
         String name = created.required("table").asText();
         String prefix = created.required("xidPrefix").asText();
-        OutboxTable found = OutboxTable.read(connection, client.namespace(), name);
-        if (found == null) { // the first send creates the table, and the transaction's snapshot may be older
-            String location = client.get("/resource/" + AssentClient.encode(resource) + "/kind").path("location").asText();
-            found = OutboxTable.assume(connection, name, resource, prefix, location);
-        }
+        String location = created.path("location").asText();
+        OutboxTable found = location.isEmpty() || GuardRows.isPostgresql(connection) ? readCreatedTable(connection, name, prefix)
+                : OutboxTable.locate(connection, client.namespace(), name, created.required("resource").asText(), prefix, location);
         if (found == null || !found.xidPrefix().equals(prefix)) {
             throw refuseConnection(null);
         }
         return found;
+    }
+
+    private OutboxTable readCreatedTable(Connection connection, String name, String prefix)
+            throws SQLException, OutboxTable.Denied {
+        OutboxTable found = OutboxTable.read(connection, client.namespace(), name);
+        if (found != null) {
+            return found;
+        }
+        // The first send creates the table, and the transaction's snapshot may be older.
+        String location = client.get("/resource/" + AssentClient.encode(resource) + "/kind").path("location").asText();
+        return OutboxTable.assume(connection, name, resource, prefix, location);
     }
 
     /** None of an outbox's requests can cause a delivery, so their outcome is never in question. */
@@ -282,7 +292,10 @@ public final class OutboxWriter {
     private void sendNotification(OutboxTable target) {
         try {
             try {
-                post(client.withTimeout(ASK_TIMEOUT), target.resource(), "notify");
+                JsonNode notified = post(client.withTimeout(ASK_TIMEOUT), target.resource(), "notify");
+                if (!notified.path("xidPrefix").asText().equals(target.xidPrefix())) {
+                    table = null; // it has a new owner
+                }
             } catch (AssentException e) {
                 if (!e.code().equals("NOT_FOUND")) {
                     throw e;

@@ -6,8 +6,11 @@ public final class OutcomeUnknownException extends AssentException {
     private final String idempotencyKey;
 
     public OutcomeUnknownException(String message, String xid, String idempotencyKey, Throwable cause) {
-        super("UNKNOWN_OUTCOME", xid == null ? message : "transaction " + xid + ": " + message, cause,
-                xid != null && idempotencyKey != null);
+        this(message, xid, idempotencyKey, cause, false);
+    }
+
+    OutcomeUnknownException(String message, String xid, String idempotencyKey, Throwable cause, boolean isRetryable) {
+        super("UNKNOWN_OUTCOME", xid == null ? message : "transaction " + xid + ": " + message, cause, isRetryable);
         this.xid = xid;
         this.idempotencyKey = idempotencyKey;
     }

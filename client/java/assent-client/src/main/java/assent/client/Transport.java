@@ -238,7 +238,7 @@ final class Transport {
             failure = new AssentException("UNREACHABLE", "no node leads the cluster", null);
         }
         if (ranIn != null || mayHaveRun) {
-            throw new OutcomeUnknownException(failure.getMessage(), xid, key, failure);
+            throw new OutcomeUnknownException(failure.getMessage(), xid, key, failure, xid != null);
         }
         throw failure;
     }

@@ -11,6 +11,8 @@ public final class WaitingMessages {
     private static final ThreadLocal<Running> RUNNING = new ThreadLocal<>();
     private static final String SENT = "!sent";
     private static final String UNDO = "!undo:";
+    private static final int HAS_SENT = 2;
+    private static final int HAS_NOT_SENT = 4;
     private static final int BRANCH_LENGTH_MAX = 128;
 
     private WaitingMessages() {
@@ -33,17 +35,25 @@ public final class WaitingMessages {
 
     /** Records in the guard's table that a message waits for the call's transaction. */
     public static void recordMessage(Connection connection, Call call, boolean isPostgresql) throws SQLException {
-        OwnSql.OTHER.run(() -> Queries.change(connection, "insert into assent_branch (xid, branch, state, token) values "
-                + "(?, ?, 2, 0) " + (isPostgresql ? "on conflict do nothing" : "on duplicate key update calls = calls + 1"),
+        putSentRow(connection, call, HAS_SENT, isPostgresql);
+    }
+
+    private static void putSentRow(Connection connection, Call call, int state, boolean isPostgresql) throws SQLException {
+        OwnSql.OTHER.run(() -> Queries.change(connection, "insert into assent_branch (xid, branch, state, token) values (?, ?, "
+                + state + ", 0) " + (isPostgresql ? "on conflict do nothing" : "on duplicate key update calls = calls + 1"),
                 call.xid(), nameSentRow(call)));
     }
 
     /** The connection's call, if that cancels a try or step whose messages the rollback deletes; or null. */
-    public static Call findCancelOfSender(Connection connection) throws SQLException {
+    public static Call findCancelOfSender(Connection connection, boolean isPostgresql) throws SQLException {
         Call call = findCall(connection);
-        return call != null && call.op().equals("cancel") && OwnSql.OTHER.run(
-                () -> Queries.findRow(connection, "select 1 from assent_branch where xid = ? and branch = ?", call.xid(),
-                        nameSentRow(call))) != null ? call : null;
+        if (call == null || !call.op().equals("cancel")) {
+            return null;
+        }
+        // A plain read would take the snapshot, and a locking read of a missing row would block other branches.
+        putSentRow(connection, call, HAS_NOT_SENT, isPostgresql);
+        return OwnSql.OTHER.run(() -> Queries.findRow(connection, "select 1 from assent_branch where xid = ? and branch = ? "
+                + "and state = " + HAS_SENT + " for update", call.xid(), nameSentRow(call))) != null ? call : null;
     }
 
     /** The {@code parent_branch} of that call's rows, which the leader may discard with those of the try or step. */
