@@ -33,6 +33,7 @@ add_library(assent_databases STATIC
     databases/conn.c
     databases/conn_missing.c
     databases/identify.c
+    databases/interrupted.c
     databases/joined.c
     databases/named.c
     databases/names.c

@@ -243,7 +243,8 @@ enum sm_outcome {
     SM_OUTCOME_ERROR = 4
 };
 /* With SUCCESS of a confirm or cancel: did the branch end as decided?  Of a try, with any outcome, SM_HEURISTIC
- * means that it has written a table without transactions.  Numbers are stored. */
+ * means that it has written a table without transactions, and SM_UNVERIFIED that an interrupted one may have.
+ * Numbers are stored. */
 enum sm_certainty {
     SM_CERTAIN = 0,
     SM_UNVERIFIED = 1, /* it has ended, and nothing proves how */
@@ -292,6 +293,7 @@ struct sm_work {
     bool waits;       /* due by time alone while polling is off: not to be called */
     /* filled by sm_work_load() */
     struct incarnation incarnation;
+    int64_t created_us; /* of the transaction, by sm_time_us() */
     struct assent_bytes url, payload, traceparent, tracestate, business_type, mode;
     struct assent_bytes ordering_key; /* of a message; empty: none */
     struct sm_content content;        /* likewise */

@@ -39,4 +39,8 @@ static inline struct sm_try_options sm_try_options_decode(struct assent_bytes st
                                    .slots = (uint8_t)(byte >> 5)};
 }
 
+/* The error of a transaction that is flagged for an interrupted try; it is stored. */
+#define SM_TRY_INTERRUPTED_ERROR                                                                             \
+    "a try was interrupted, and may have left a write in a table without transactions, such as MyISAM"
+
 #endif /* STATEMACHINE_TRY_OPTIONS_H */

@@ -1,6 +1,7 @@
 /* Calls of branches: what is copied of the work, and which operation it is. */
 #include "node/databases/databases_private.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,6 +60,21 @@ static bool traces_read(struct task_call *c, const struct sm_work *work)
     return sql_check_table_name(c->table);
 }
 
+/* FNV-1a */
+static uint64_t hash_text(struct assent_bytes text)
+{
+    uint64_t hash = UINT64_C(14695981039346656037);
+    for (size_t i = 0; i < text.size; i++)
+        hash = (hash ^ text.base[i]) * UINT64_C(1099511628211);
+    return hash;
+}
+
+static void begin_call(struct databases_request *r, const struct conn_answer *a)
+{
+    assert(a == NULL);
+    call_check_earlier_tries(r, r->call.at ? call_at : r->patient ? call_try : call_resolve);
+}
+
 static void call_start(struct databases_request *r, const struct sm_work *work)
 {
     struct task_call *c = &r->call;
@@ -83,11 +99,12 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
         c->op = SM_OP_CONFIRM;
         task_start(r, call_inspect);
     } else {
+        c->key = (struct interrupted_branch){work->created_us, hash_text(bytes_of(c->name.gid))};
         r->patient = c->op == SM_OP_TRY || c->op == SM_OP_ACTION;
         if (c->at && c->op == SM_OP_CONFIRM)
             clear_start(r);
         else
-            task_start(r, c->at ? call_at : r->patient ? call_try : call_resolve);
+            task_start(r, begin_call);
     }
 }
 
@@ -107,11 +124,8 @@ static uint32_t extend_timeout(uint32_t timeout_ms, uint32_t attempt)
 static uint64_t hash_namespace(struct assent_bytes xid)
 {
     struct assent_bytes ns;
-    uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
     (void)scoped_name(xid, &ns);
-    for (size_t i = 0; i < ns.size; i++)
-        hash = (hash ^ ns.base[i]) * UINT64_C(1099511628211);
-    return hash | 1;
+    return hash_text(ns) | 1;
 }
 
 enum purpose { PURPOSE_CALL, PURPOSE_INSPECT, PURPOSE_MARK, PURPOSE_CHECK_COMMIT };

@@ -5,7 +5,10 @@
  *
  * Only the session that has written knows of it, so it cannot be left to the cancel.  The server reports
  * temporary tables and sequences in the same way, which the catalog rules out unless a real table is of
- * that kind. */
+ * that kind.
+ *
+ * If that session is lost, or its leader, the catalog is all that is left.  The next try or the cancel then
+ * asks it whether the statements can reach such a table. */
 #include "node/databases/databases_private.h"
 
 #include <string.h>
@@ -15,11 +18,34 @@
 #define WARNINGS_MAX        1024
 #define INCOMPLETE_ROLLBACK "1196"
 
-static const char tables_without_transactions[] =
-    "select 1 from information_schema.tables where table_type = 'BASE TABLE' "
-    "and table_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys') "
-    "and engine not in (select engine from information_schema.engines where transactions = 'YES') "
-    "and table_comment not like '%assent:no-rollback%' limit 1";
+#define TABLES_WITHOUT_TRANSACTIONS                                                                          \
+    "select 1 from information_schema.tables where table_type = 'BASE TABLE' "                               \
+    "and table_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys') "                  \
+    "and engine not in (select engine from information_schema.engines where transactions = 'YES') "          \
+    "and table_comment not like '%assent:no-rollback%' "
+
+static const char tables_without_transactions[] = TABLES_WITHOUT_TRANSACTIONS "limit 1";
+
+/* The words of a text in small letters, each between two spaces. */
+#define WORDS(text)                                                                                          \
+    "cast(concat(' ', lower(regexp_replace(convert(" text " using utf8mb4), '[^[:alnum:]_]+', ' ')), ' ') "  \
+    "as binary)"
+#define DEFINITIONS(column, view, prefix, name)                                                              \
+    "(select group_concat(convert(" column " using utf8mb4)) from information_schema." view " where " prefix \
+    "_schema = database() and " name " not like 'assent%'), "
+
+/* The statements go between these two, in hexadecimal.  The server tests a table's name before it opens the
+ * table for its engine. */
+/* clang-format off */
+static const char reachable_tables_start[] =
+    "set group_concat_max_len = 1073741824; set @assent_text = concat_ws(' ', "
+    DEFINITIONS("action_statement", "triggers", "trigger", "trigger_name")
+    DEFINITIONS("routine_definition", "routines", "routine", "routine_name")
+    DEFINITIONS("view_definition", "views", "table", "table_name") "convert(X'";
+static const char reachable_tables_end[] =
+    "' using utf8mb4)); set @assent_text = " WORDS("@assent_text") "; "
+    TABLES_WITHOUT_TRANSACTIONS "and locate(" WORDS("table_name") ", @assent_text) limit 1";
+/* clang-format on */
 
 static void run_text(struct databases_request *r, const char *sql, task_step next)
 {
@@ -63,8 +89,10 @@ static bool read_warnings(struct databases_request *r, const struct conn_answer 
 /* An error means that the server had rolled back already. */
 static void on_rolled_back(struct databases_request *r, const struct conn_answer *a)
 {
-    if (read_warnings(r, a))
-        task_reset(r, on_reset);
+    if (!read_warnings(r, a))
+        return;
+    r->call.ran_statements = false;
+    task_reset(r, on_reset);
 }
 
 /* After a deadlock the server has rolled back by itself, and has added its warning to the error. */
@@ -80,7 +108,66 @@ static void on_error_read(struct databases_request *r, const struct conn_answer 
 
 void call_roll_back_statements(struct databases_request *r, task_step next)
 {
-    r->call.ran_statements = false;
     r->call.remains = next;
     run_text(r, "show warnings", on_error_read);
+}
+
+/* ---- a try that was interrupted ---- */
+
+static void on_reset_after_check(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE) {
+        r->begin = r->call.remains;
+        r->begin(r, NULL);
+    } else {
+        r->broken = true;
+        task_fail(r, a);
+    }
+}
+
+static void on_reachable_tables_read(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_LOST) {
+        task_fail(r, a);
+        return;
+    }
+    r->answer.may_leave_writes = a->class != CONN_DONE || a->rows->n > 0;
+    task_reset(r, on_reset_after_check);
+}
+
+static void write_reachable_tables(struct databases_request *r)
+{
+    struct text *out = &r->script.text;
+    struct assent_bytes left = r->call.statements, sql;
+    bool any;
+    text_cstr(out, reachable_tables_start);
+    while (sm_work_statement(&left, &sql, &any)) {
+        text_hex(out, sql.base, sql.size);
+        text_cstr(out, "20");
+    }
+    text_cstr(out, reachable_tables_end);
+}
+
+void call_check_earlier_tries(struct databases_request *r, task_step next)
+{
+    struct task_call *c = &r->call;
+    /* A session that holds the branch has prepared it, and that try has been checked. */
+    c->is_repeated = r->slot->kind != DIALECT_POSTGRESQL && c->statements.size > 0 &&
+                     c->op != SM_OP_CONFIRM && !r->slot->holds &&
+                     interrupted_has_branch(&r->db->interrupted, c->key);
+    if (!c->is_repeated) {
+        r->begin = next;
+        next(r, NULL);
+        return;
+    }
+    c->remains = next;
+    r->dirty = true;
+    script_reset(&r->script);
+    write_reachable_tables(r);
+    script_add(&r->script, &(struct conn_statement){.rows_max = 1});
+    /* The account may not see the text of a procedure. */
+    if (call_may_commit(r) || script_list(&r->script) == NULL)
+        run_text(r, tables_without_transactions, on_reachable_tables_read);
+    else
+        task_script(r, on_reachable_tables_read);
 }

@@ -93,6 +93,7 @@ static void find_prepare(struct databases_request *r, const struct conn_answer *
 
 static void on_remains_confirmed(struct databases_request *r, const struct conn_answer *a)
 {
+    r->answer.may_leave_writes &= r->answer.leaves_writes;
     if (a->class == CONN_LOST)
         task_fail(r, a);
     else if (r->replicated)
@@ -129,6 +130,9 @@ static void on_prepared(struct databases_request *r, const struct conn_answer *a
         r->replicated = r->call.at || !r->slot->conn->prepares_unreplicated;
         /* The check of AT mode has found such a write itself. */
         r->answer.leaves_writes = a->nontransactional && !r->call.at;
+        /* A complete run shows what plain statements write, which the catalog only lets one suspect. */
+        if (!r->call.at && !r->call.may_commit)
+            r->answer.may_leave_writes = r->call.is_repeated && a->nontransactional;
         r->call.ran_statements = false;
         r->begin = r->answer.leaves_writes ? confirm_remains : find_prepare;
         if (r->replicated && !r->answer.leaves_writes)
@@ -221,9 +225,10 @@ static void on_endings_counted(struct databases_request *r, const struct conn_an
 static void on_list(struct databases_request *r, const struct conn_answer *a)
 {
     struct task_call *c = &r->call;
-    /* Where a list was sent as one text, the position of a lock's timeout or a deadlock is not known. */
+    /* Where a list was sent as one text, the position of a timeout, a deadlock or a loss is not known. */
     c->ran_statements =
-        r->slot->kind != DIALECT_POSTGRESQL && (a->at >= c->opening || a->class == CONN_AGAIN);
+        r->slot->kind != DIALECT_POSTGRESQL &&
+        (a->at >= c->opening || a->class == CONN_AGAIN || (a->class == CONN_LOST && !a->read_only));
     if (a->at < c->opening)
         c->opened(r, a);
     else if (c->may_commit && (a->at == c->opening || a->at == c->closing))
@@ -334,6 +339,7 @@ bool call_statements(struct databases_request *r, task_step opened)
     task_write(r, r->call.at ? DIALECT_AT_COMMIT : DIALECT_PREPARE);
     if (error == NULL && script_list(&r->script) == NULL)
         error = "it is too long";
+    r->call.ran_statements = error == NULL && r->slot->kind != DIALECT_POSTGRESQL;
     if (error != NULL)
         say_why(r, error);
     else if (r->slot->kind == DIALECT_POSTGRESQL)

@@ -40,6 +40,13 @@ void databases_sweep(struct databases *db, bool soon)
         uv_timer_start(&db->sweep, on_sweep, wait_ms, 0);
 }
 
+void databases_set_role(struct databases *db, bool leads, int64_t time_us)
+{
+    if (leads && !db->leads)
+        interrupted_add_until(&db->interrupted, time_us);
+    db->leads = leads;
+}
+
 int databases_open(struct databases **out, const struct databases_config *config)
 {
     struct databases *db = calloc(1, sizeof *db);

@@ -69,6 +69,7 @@ struct databases_answer {
     enum databases_heuristic heuristic;
     enum databases_evidence evidence; /* of databases_inspect(), with SUCCESS */
     bool leaves_writes; /* of a try, with any outcome: it has written a table without transactions */
+    bool may_leave_writes; /* of a try or cancel: an interrupted try may have written such a table */
     bool unreachable;   /* nobody answered, or not in time */
     bool unproven;      /* with ERROR: the database responded, but what it shows cannot count */
     const char *error;  /* printable, one line, without the password; "" on success */
@@ -114,6 +115,9 @@ int databases_open(struct databases **db, const struct databases_config *config)
 /* Requests under way end without their callback.  `cb` fires later, when no handle is left;
  * then it is gone. */
 void databases_close(struct databases *db, void (*cb)(void *data), void *data);
+/* This node calls branches from now on, or does not any more.  `time_us` is sm_time_us(): transactions that have
+ * begun by then may have had tries of another leader. */
+void databases_set_role(struct databases *db, bool leads, int64_t time_us);
 /* Was the client library of this kind ("postgresql", "mariadb", "mysql") there when assent
  * was built? */
 bool databases_has(struct assent_bytes kind);

@@ -11,6 +11,7 @@
  *   call_inspect.c      what a database knows of a branch
  *   call_try.c          try of xa://
  *   call_remains.c      finds the writes of a try that no rollback undoes
+ *   interrupted.c       remembers the tries whose end is unknown
  *   typing.c            finds the numbers of a try that PostgreSQL would compare as texts
  *   call_admit.c        keeps some of max_prepared_transactions for transactions that have begun
  *   call_at.c           at://
@@ -41,6 +42,7 @@
 #include "node/databases/databases.h"
 #include "node/databases/dial.h"
 #include "node/databases/dialect.h"
+#include "node/databases/interrupted.h"
 #include "node/databases/script.h"
 #include "node/databases/typing.h"
 #include "statemachine/binding.h"
@@ -105,6 +107,8 @@ struct databases {
     void *closed_data;
     struct databases_metrics metrics;
     struct at_waits at_waits;
+    struct interrupted interrupted;
+    bool leads;
     uint64_t admitted, admitted_ended; /* tries that call_admit() has let in; of these, ended */
 };
 
@@ -144,7 +148,8 @@ struct task_call {
     bool inspects;               /* it only reads what a confirm would find */
     bool checks_commit;          /* it inspects after a failover */
     bool marks;                  /* it inspects, and then writes a marker row */
-    bool ran_statements;         /* since the session was last reset */
+    bool ran_statements;         /* MariaDB: they may have run, and what they have left is not known yet */
+    bool is_repeated;            /* MariaDB: an earlier try may have been interrupted */
     bool acknowledged;           /* the database has answered OK to the commit or rollback */
     bool detaches;               /* the server detaches branches when it prepares them */
     uint32_t polls;              /* for closing sessions */
@@ -157,6 +162,7 @@ struct task_call {
     task_step opened;            /* gets the answer if one of these ended the list */
     uint32_t closing;            /* the position of the first one that follows them */
     bool may_commit;             /* MariaDB: one of the branch's statements could end a transaction */
+    struct interrupted_branch key;
     struct attached attached;
     struct typing typing;
     task_step remains; /* call_remains.c: goes on afterwards */
@@ -337,6 +343,8 @@ void call_roll_back_statements(struct databases_request *r, task_step next);
 /* MariaDB: the session has written a table without transactions.  Set `leaves_writes`, unless that can only have
  * been a temporary or exempt one.  `next` gets the response of the catalog. */
 void call_confirm_remains(struct databases_request *r, task_step next);
+/* Go on with `next`.  If an earlier try of the branch may have been interrupted, first set `may_leave_writes`. */
+void call_check_earlier_tries(struct databases_request *r, task_step next);
 /* All operations of at:// but confirm. */
 void call_at(struct databases_request *r, const struct conn_answer *a);
 /* Run one of the calls of AT mode. */

@@ -86,6 +86,8 @@ void task_end(struct databases_request *r, enum sm_outcome outcome)
     }
     if (outcome != SM_OUTCOME_SUCCESS)
         r->answer.heuristic = DATABASES_AS_DECIDED;
+    if (r->call.ran_statements)
+        interrupted_add_branch(&r->db->interrupted, r->call.key);
     TAILQ_REMOVE(&r->db->requests, r, all);
     uv_timer_stop(&r->timer);
     clear_leave(r);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/level.h"
 #include "common/planted.h"
 #include "node/executor/executor_private.h"
 #include "statemachine/try_options.h"
@@ -16,6 +17,20 @@ void database_try_place(struct place *place)
         return;
     memcpy(place->text + place->size, suffix, size);
     place->size = place->host_size = place->size + size;
+}
+
+/* An interrupted try may have written a table without transactions.  A rollback that has certainly left such a
+ * write says more, and so does a cancel that has a finding of its own. */
+static void report_possible_writes(struct call *c, enum sm_outcome outcome,
+                                   char error[CALLER_ERROR_BYTES_MAX])
+{
+    if (c->op == SM_OP_CANCEL && outcome == SM_OUTCOME_SUCCESS && c->certainty == SM_CERTAIN) {
+        snprintf(error, CALLER_ERROR_BYTES_MAX, "%s", SM_TRY_INTERRUPTED_ERROR);
+        call_set_certainty(c, SM_UNVERIFIED, error);
+    } else if (c->op == SM_OP_TRY && (outcome == SM_OUTCOME_SUCCESS || c->certainty == SM_CERTAIN) &&
+               sm_level(c->ex->config.sm) >= LEVEL_REPEATED_TRIES) {
+        call_set_certainty(c, SM_UNVERIFIED, SM_TRY_INTERRUPTED_ERROR);
+    }
 }
 
 static void on_database(void *data, const struct databases_answer *answer)
@@ -34,6 +49,8 @@ static void on_database(void *data, const struct databases_answer *answer)
                            error);
     if (answer->leaves_writes)
         c->certainty = SM_HEURISTIC;
+    if (answer->may_leave_writes)
+        report_possible_writes(c, outcome, error);
     call_answered(c, outcome, error);
 }
 
@@ -77,7 +94,7 @@ const char *database_call(struct call *c, const struct sm_work *work, uint32_t t
         call.op = SM_OP_CANCEL;
     const struct sm_try_options options = sm_try_options_decode(work->statements);
     uint8_t *merged = NULL;
-    if (work->op == SM_OP_TRY && options.followed && !options.merged) {
+    if (work->op != SM_OP_CONFIRM && options.followed && !options.merged) {
         merged = merge_statements(c, &call);
         if (merged == NULL)
             return "out of memory";

@@ -377,11 +377,28 @@ static bool has_left_writes(const struct apply *a, const struct report *r)
     return a->level >= LEVEL_RELEASE_0_6 && r->op == SM_OP_TRY && r->certainty == SM_HEURISTIC;
 }
 
+static bool may_have_left_writes(const struct apply *a, const struct report *r)
+{
+    return a->level >= LEVEL_REPEATED_TRIES && r->op == SM_OP_TRY && r->certainty == SM_UNVERIFIED;
+}
+
+/* Flag what an interrupted try may have written, whether or not the report is stale.  True: flagged. */
+static bool flag_interrupted_try(struct apply *a, const struct report *r)
+{
+    struct txn t;
+    if (!txn_load(a->txn, r->xid, &t) || t.shrunk || t.outcome > TXN_OUTCOME_UNVERIFIED)
+        return false;
+    txn_flag(a, r->xid, &t, TXN_OUTCOME_UNVERIFIED, bytes_of(SM_TRY_INTERRUPTED_ERROR));
+    return true;
+}
+
 /* Note a try's write to a table without transactions, whether or not the report is stale.  A try that has failed
  * has been rolled back already, even if a later attempt commits.  True: noted. */
 static bool note_left_writes(struct apply *a, const struct report *r)
 {
     struct txn t;
+    if (may_have_left_writes(a, r))
+        return flag_interrupted_try(a, r);
     if (!has_left_writes(a, r) || !txn_load(a->txn, r->xid, &t) || t.shrunk)
         return false;
     t.leaves_writes = true;
@@ -445,7 +462,7 @@ static int branch_report_one(struct apply *a, const struct report *r)
     bool ongoing = r->outcome == SM_OUTCOME_ONGOING && a->level >= 2 && t.style != SM_STYLE_DTM;
     /* It is done, but the database had done otherwise before, and says so. */
     bool heuristic = r->outcome == SM_OUTCOME_SUCCESS && (r->error.size > 0 || r->certainty != SM_CERTAIN) &&
-                     a->level >= 3 && !has_left_writes(a, r);
+                     a->level >= 3 && !has_left_writes(a, r) && !may_have_left_writes(a, r);
     const bool may_flag = r->op == SM_OP_CONFIRM || r->op == SM_OP_CANCEL ||
                           (r->op == SM_OP_COMPENSATE && a->level >= LEVEL_RELEASE_0_6);
     if (heuristic && a->level >= LEVEL_OUTCOMES && may_flag) {

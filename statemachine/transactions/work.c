@@ -257,6 +257,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     assert(there);
     const struct txn *t = &w->head;
     out->incarnation = t->incarnation;
+    out->created_us = t->created_us;
     out->traceparent = t->traceparent;
     out->tracestate = t->tracestate;
     out->business_type = t->business_type;

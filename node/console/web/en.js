@@ -902,5 +902,6 @@ export const en = {
     "cause.RESTORED":
         "It was unfinished at a restore, so the lost cluster may have done more or ended it otherwise",
     "cause.NOT_UNDOABLE": "It has written to a table without transactions, which no rollback undoes",
+    "cause.TRY_INTERRUPTED": "An interrupted try may have left a write in a table without transactions",
     "cause.UNCOMPENSATED": "The step {branch} was acknowledged as done, and nothing compensates it",
 };

@@ -881,5 +881,6 @@ export const zh = {
     "cause.OUTCOME_OF_CHILD": "此结果来自嵌套事务 {xid}",
     "cause.RESTORED": "还原时它尚未结束，原集群可能做了更多工作，或以其他方式结束了它",
     "cause.NOT_UNDOABLE": "它写入了不支持事务的表，回滚无法撤销",
+    "cause.TRY_INTERRUPTED": "被中断的 try 可能在不支持事务的表中留下了写入",
     "cause.UNCOMPENSATED": "步骤 {branch} 已被确认完成，但没有对应的补偿",
 };

@@ -72,6 +72,7 @@ static const struct {
     {"OUTCOME_OF_CHILD", "the outcome is that of the nested transaction %x"},
     {"RESTORED", "unfinished at a restore: %_"},
     {"NOT_UNDOABLE", "a branch has written to a table without transactions%_"},
+    {"TRY_INTERRUPTED", "a try was interrupted, and may have left a write%_"},
     {"UNCOMPENSATED", "step %b was acknowledged as done, and nothing compensates it"},
 };
 

@@ -1,6 +1,7 @@
 """What a database loses or cannot roll back is prevented or flagged, through real nodes.
 
     python3 database_losses.py BUILD [TEST...]"""
+import contextlib
 import os
 import shutil
 import subprocess
@@ -197,6 +198,43 @@ def at_branches_and_their_rollbacks_survive_a_crash(build):
         assert read_after_crash() == "1001"
 
 
+def flag_interrupted_tries(cluster, server):
+    """Each try runs its first statement, and loses its session or its leader while it waits for a lock in the second."""
+    count, locks = "update tally set n = n + 1", "select get_lock('gate', 100) + release_lock('gate')"
+
+    def find_waiters():
+        return server.execute("select id from information_schema.processlist where state = 'User lock'").split()
+
+    cases = [  # the first statement, the mode, what is lost, whether it is rolled back; the outcome and the writes that stay
+        (count, "XA", "leader", False, "UNVERIFIED", 2),
+        (count, "XA", "session", False, "UNVERIFIED", 2),
+        ("insert into audited values (1)", "XA", "session", True, "UNVERIFIED", 1),
+        (count, "AT", "session", True, "UNVERIFIED", 1),
+        ("select n from tally", "XA", "session", False, "", 0),
+        (CREDIT, "XA", "leader", False, "", 0)]
+    for number, (sql, mode, lost, rolls_back, *expected) in enumerate(cases):
+        before, xid = int(server.execute("select n from tally")), f"interrupted-{number}"
+        define(cluster, "pay", ("a", sql), ("a", locks), mode=mode)
+        with subprocess.Popen([*server.build_client_command(), "--unbuffered"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                              text=True) as holder:
+            print("select get_lock('gate', 100);", file=holder.stdin, flush=True)
+            assert holder.stdout.readline() == "1\n"
+            cluster.call("POST", "/business/pay/execute", {"xid": xid, "businessData": {}})
+            session = until(find_waiters, "the try waits")[0]
+            if rolls_back:
+                cluster.call("POST", "/transaction/rollback", {"xid": xid})
+            if lost == "leader":
+                cluster.kill_leader()
+            with contextlib.suppress(OSError):  # the server may have noticed the end of the leader
+                server.execute(f"kill {session}")
+            until(lambda gone=session: gone not in find_waiters(), "the session has ended")
+        cluster.start()
+        shown = await_end(cluster, xid)
+        found = [shown.get("outcome", ""), int(server.execute("select n from tally")) - before]
+        assert found == expected and (shown["status"] == "ROLLED_BACK") == rolls_back, (sql, mode, lost, found, shown)
+        assert "was interrupted" in shown["lastError"] or not expected[0], shown
+
+
 def a_rollback_that_leaves_a_myisam_write_is_heuristic(build, mysqld=None):
     count = "update tally set n = n + 1"
     with MySql(mysqld=mysqld) as server, Cluster(build) as cluster:
@@ -227,6 +265,8 @@ def a_rollback_that_leaves_a_myisam_write_is_heuristic(build, mysqld=None):
             found = [shown["status"], shown.get("outcome", ""), int(server.execute("select n from tally")) - before]
             assert found == expected, (branches, mode, found, shown["lastError"])
             assert "MyISAM" in shown["lastError"] or not expected[1], shown
+
+        flag_interrupted_tries(cluster, server)
 
         server.execute("alter table tally comment 'assent:no-rollback'")
         define(cluster, "pay", ("a", count), ("b", REFUSED))
