@@ -26,7 +26,9 @@
     <dependency><groupId>org.springframework</groupId><artifactId>spring-jms</artifactId></dependency>
     <dependency><groupId>org.messaginghub</groupId><artifactId>pooled-jms</artifactId></dependency>
     <dependency><groupId>com.mysql</groupId><artifactId>mysql-connector-j</artifactId></dependency>
-    <dependency><groupId>com.h2database</groupId><artifactId>h2</artifactId></dependency>
+    <!-- Once a dead client's prepared transactions have been ended, as in KillTest, H2 2.5 fails the next ones with
+         "An old transaction with the same id is still open". -->
+    <dependency><groupId>com.h2database</groupId><artifactId>h2</artifactId><version>2.3.232</version></dependency>
     <dependency><groupId>org.apache.activemq</groupId><artifactId>artemis-jakarta-server</artifactId></dependency>
     <dependency><groupId>org.apache.activemq</groupId><artifactId>artemis-jakarta-client</artifactId></dependency>
     <dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId></dependency>
