@@ -23,7 +23,8 @@ from processes import PATIENCE_S, until  # noqa: E402
 from upgrade import check_alive, check_digests  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-FIRST, LATER = f"{HERE}/1e1f2d0", ["51ad4fd", "563c213", "48c2440", "55c3a71", "b54dd95"]  # 0.1, and 0.1 to 0.5
+FIRST = f"{HERE}/1e1f2d0"  # 0.1
+LATER = ["51ad4fd", "563c213", "48c2440", "55c3a71", "b54dd95", "bb0c6e7"]  # 0.1 to 0.6
 NAME = ["--cluster-name", "museum"]
 DUE_TIMES = (".deadlineUs", ".nextDueUs", ".nextQueryUs", ".nextCallbackUs", ".acknowledgeUs", ".next_cron_time")
 
