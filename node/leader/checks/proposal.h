@@ -24,7 +24,7 @@ struct proposal;
 typedef void (*proposal_cb)(struct proposal *p, int status, struct assent_bytes result);
 
 /* What a check returns in place of a status if it ends later. */
-constexpr int PROPOSAL_WAITS = -1;
+static constexpr int PROPOSAL_WAITS = -1;
 
 /* One row of the table.  A row without `run` ends the table. */
 struct proposal_check {

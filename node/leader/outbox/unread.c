@@ -11,10 +11,10 @@
 #include "node/replica/context.h"
 
 /* The relay is woken, so a ready row takes a few milliseconds.  The wait stays below a request's timeout. */
-constexpr uint64_t PAUSE_MS = 5;
-constexpr uint64_t WAIT_MS = 2000;
+static constexpr uint64_t PAUSE_MS = 5;
+static constexpr uint64_t WAIT_MS = 2000;
 
-constexpr uint32_t XID_FIELD = 0;
+static constexpr uint32_t XID_FIELD = 0;
 static_assert(ACKNOWLEDGE_XID == XID_FIELD && MESSAGE_CANCEL_XID == XID_FIELD &&
                   TXN_ROLLBACK_XID == XID_FIELD && TXN_ACT_XID == XID_FIELD,
               "the xid has one position in these commands");
