@@ -236,7 +236,6 @@ add_library(assent_node STATIC
     base/worker.c
     base/zeroed.c
     config/config.c
-    config/removed.c
     config/config_check.c
     config/config_options.c
     config/secrets.c

@@ -99,8 +99,8 @@ static int check_config(const struct raftlog_config *c, char *err, size_t err_si
         return complain(err, err_size, ASSENT_INVALID, "snapshot chunks must be 1..%d bytes",
                         MESSAGE_CHUNK_BYTES_MAX);
     }
-    /* our own lines take a part of it */
-    const int advert_max = MESSAGE_ADVERT_BYTES_MAX - LEVELS_LINE_BYTES_MAX - (int)strlen(VOLUME_LINE);
+    /* our own line takes a part of it */
+    const int advert_max = MESSAGE_ADVERT_BYTES_MAX - LEVELS_LINE_BYTES_MAX;
     if (c->advert.size > (size_t)advert_max)
         return complain(err, err_size, ASSENT_INVALID, "the advert is longer than %d bytes", advert_max);
     if (c->servers_n > ASSENT_NODES_MAX)
@@ -383,20 +383,18 @@ static bool copy_config(struct raftlog *log, const struct raftlog_config *config
     log->cluster_name = strdup(config->cluster_name != NULL ? config->cluster_name : "");
     log->listen = strdup(config->listen);
     log->address = strdup(own_address(config));
-    log->advert = malloc(sizeof VOLUME_LINE + config->advert.size);
+    log->advert = malloc(1 + config->advert.size);
     if (log->dir == NULL || log->cluster_name == NULL || log->listen == NULL || log->address == NULL ||
         log->advert == NULL)
         return false;
-    memcpy(log->advert, VOLUME_LINE, sizeof VOLUME_LINE);
     if (config->advert.size > 0)
-        memcpy(log->advert + strlen(VOLUME_LINE), config->advert.base, config->advert.size);
+        memcpy(log->advert, config->advert.base, config->advert.size);
     log->config.dir = log->dir;
     log->config.cluster_name = log->cluster_name;
     log->config.listen = log->listen;
     if (log->config.advertise != NULL)
         log->config.advertise = log->address;
     log->config.advert.base = log->advert;
-    log->config.advert.size += strlen(VOLUME_LINE);
     log->level = config->level;
     if (log->config.seed == 0 && getrandom(&log->config.seed, sizeof log->config.seed, GRND_NONBLOCK) < 0)
         log->config.seed = uv_hrtime() ^ config->id << 32;

@@ -30,8 +30,6 @@
 #include "raftlog/transport/transport.h"
 
 #define HOUSEKEEPING_MS 100
-/* The first line of the advert.  Without it, a node of release 0.5 would not send MESSAGE_VOLUME. */
-#define VOLUME_LINE "volume=1\n"
 
 /* ---- effects ---- */
 

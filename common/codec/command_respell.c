@@ -170,7 +170,7 @@ void *command_sign(const struct command *c, const char *by, struct assent_bytes 
     return copy;
 }
 
-void *command_name_application(struct assent_bytes *bytes, struct assent_bytes name, uint32_t level)
+void *command_name_application(struct assent_bytes *bytes, struct assent_bytes name)
 {
     const uint32_t type = command_type(*bytes), at = command_find_application(type);
     const uint32_t owner = type == COMMAND_BUSINESS_EXECUTE ? BUSINESS_EXECUTE_OWNER
@@ -179,7 +179,7 @@ void *command_name_application(struct assent_bytes *bytes, struct assent_bytes n
     struct codec_arena arena;
     struct command c;
     void *copy = NULL;
-    if (at == 0 || field_get_level(&command_schema(type)->fields[at]) > level || !text_is_name(name))
+    if (at == 0 || !text_is_name(name))
         return NULL;
     codec_arena_init(&arena);
     if (command_decode_committed(&arena, *bytes, &c, NULL, 0) == ASSENT_OK && !arg_present(&c, at) &&

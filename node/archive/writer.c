@@ -164,7 +164,7 @@ static void report_retention(struct archive_writer *w, const struct sm_archive *
 /* A settled transaction loses its branches, which the check after a failover reads. */
 static bool holds_records(struct archive_writer *w)
 {
-    if (!w->node->expects_failover_check || upgrade_level(&w->node->upgrade) < LEVEL_RELEASE_0_6)
+    if (!w->node->expects_failover_check)
         w->hold_ends_ms = 0;
     else if (w->hold_ends_ms == 0)
         w->hold_ends_ms = get_now_ms(w) + HOLD_MS_MAX;

@@ -12,12 +12,9 @@
 #include "common/secret_file.h"
 #include "common/value.h"
 #include "node/config/config_private.h"
-#include "node/config/removed.h"
 
 #define URL_FILE_BYTES_MAX 4096
 #define OPTION_NAME_BYTES  64
-/* getopt_long() returns this plus the index of a removed option. */
-#define FIRST_REMOVED (256 + CONFIG_OPTIONS_MAX)
 
 /* Which options have been given. */
 struct seen {
@@ -172,7 +169,7 @@ static void seen_add(struct seen *seen, const struct seen *more)
 static enum config_answer load_flags(struct config *config, int argc, char **argv, struct seen *seen,
                                      char *err, size_t err_size)
 {
-    struct option longs[CONFIG_OPTIONS_MAX + REMOVED_OPTIONS_MAX + 3] = {0};
+    struct option longs[CONFIG_OPTIONS_MAX + 3] = {0};
     for (uint32_t i = 0; i < config_options_n; i++) {
         longs[i] =
             (struct option){config_options[i].name,
@@ -181,11 +178,6 @@ static enum config_answer load_flags(struct config *config, int argc, char **arg
     }
     longs[config_options_n] = (struct option){"help", no_argument, NULL, 'h'};
     longs[config_options_n + 1] = (struct option){"version", no_argument, NULL, 'v'};
-    for (uint32_t i = 0; i < removed_options_n; i++) {
-        longs[config_options_n + 2 + i] = (struct option){
-            removed_options[i].name, removed_options[i].is_flag ? optional_argument : required_argument, NULL,
-            (int)(FIRST_REMOVED + i)};
-    }
     optind = 0; /* glibc: start anew, so that a test may parse twice */
     opterr = 0;
     for (int c; (c = getopt_long(argc, argv, ":h", longs, NULL)) != -1;) {
@@ -199,12 +191,6 @@ static enum config_answer load_flags(struct config *config, int argc, char **arg
             return CONFIG_ERROR;
         }
         const char *value = optarg != NULL ? optarg : "true";
-        if (c >= FIRST_REMOVED) {
-            if (!removed_check_value(&removed_options[c - FIRST_REMOVED], value, "command line", err,
-                                     err_size))
-                return CONFIG_ERROR;
-            continue;
-        }
         const struct option_def *o = &config_options[c - 256];
         if (!is_list(o) && *seen_at(seen, o)) {
             snprintf(err, err_size, "--%s is given twice", o->name);
@@ -257,9 +243,6 @@ static bool load_env(struct config *config, char **env, struct seen *seen, char 
         if (value == NULL)
             continue;
         spell_as_option(key, (size_t)(value - key), name);
-        const struct removed_option *removed = removed_find_option(name);
-        if (removed != NULL && !removed_check_value(removed, value + 1, "environment", err, err_size))
-            return false;
         const struct option_def *o = config_option(name);
         if (o == NULL || *seen_at(seen, o))
             continue; /* other programs of the family share the prefix */
@@ -279,7 +262,6 @@ struct file_walk {
     struct seen valued; /* and not as null */
     const char *path;
     const struct option_def *option;      /* whose value comes next; NULL: a key */
-    const struct removed_option *removed; /* in place of `option` */
     int depth;                            /* 0 outside, 1 in the map, 2 in a list */
     char *err;
     size_t err_size;
@@ -307,17 +289,9 @@ static bool walk_scalar(struct file_walk *w, const yaml_event_t *event)
         snprintf(w->err, w->err_size, "%s: the file must be a map from option to value", where);
         return false;
     }
-    if (w->removed != NULL) {
-        const struct removed_option *removed = w->removed;
-        w->removed = NULL;
-        return is_null(event) || removed_check_value(removed, text, where, w->err, w->err_size);
-    }
     if (w->option == NULL) {
         char name[OPTION_NAME_BYTES];
         spell_as_option(text, strlen(text), name);
-        w->removed = removed_find_option(name);
-        if (w->removed != NULL)
-            return true;
         w->option = config_option(name);
         if (w->option == NULL || strcmp(w->option->name, "config") == 0) {
             snprintf(w->err, w->err_size, "%s: there is no option '%.80s'; assentd --help lists them", where,

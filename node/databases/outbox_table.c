@@ -110,11 +110,6 @@
 #define FIRST_STAMPS(column) " = any (array (select " column OPEN_STAMPS " order by inserted limit 1000))"
 #define STAMPED_POSITION                                                                                     \
     "greatest((select s.position from " STAMPS " s where s.inserted = o.position), o.position)"
-#define FIND_KEY(position)                                                                                   \
-    "select state, " position ", xid from {table} o "                                                        \
-    "where state in ('ready', 'held', 'parked', 'waiting', 'submitted') "                                    \
-    "and (concat(state) <> 'submitted' or coalesce(owner, '') <> {owner}) "                                  \
-    "and ordering_key = {0} and " position " <= {#1} order by 2 desc limit 1"
 #define FIRST_ROW "where xid = {0} and concat(state) = 'ready'"
 #define FETCH(bytes_and_newline, index)                                                                      \
     "select xid, url, ordering_key, payload, replace(" bytes_and_newline ", ''), "                           \
@@ -143,9 +138,6 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     [OUTBOX_CREATE] = {POSTGRESQL_CREATE "; " OWNER_ACCESS_GRANT_ALL, MARIADB_CREATE},
     [OUTBOX_PROBE] = {"select 1 from {table} where false; select case when cluster = {cluster} then 1 end "
                       "from " OWNERS OWN_ROW " and not " MAY_CLAIM},
-    [OUTBOX_EXISTS] = {"select 1 where to_regclass('{table}') is not null",
-                       "select 1 from information_schema.tables where table_schema = database() "
-                       "and table_name = '{table}'"},
     [OUTBOX_SEARCH] = {"select namespace, resource from " OWNERS
                        " where cluster = {cluster} and restored_us < {restored}"},
     [OUTBOX_FOREIGN] = {"select xid from " IN_ORDER "'submitted' and coalesce(owner, '') <> {owner} "
@@ -201,7 +193,6 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "values ({0}, '') on conflict do nothing; rollback to probe; " LOOKUP_ROW,
         "select 1 from {table} where xid = {0} {share} nowait; " LOOKUP_ROW},
     [OUTBOX_FIND_ROW] = {LOOKUP_ROW},
-    [OUTBOX_FIND_KEY] = {REQUIRE_HEALTH("") FIND_KEY(STAMPED_POSITION), FIND_KEY("position")},
     [OUTBOX_LIST] = {LIST("'parked'") " union all " LIST("'waiting'") " order by position limit {#1}"},
     [OUTBOX_RETRY_ALL] = {COUNTED("update {table} {pg:|force index (next_row) }"
                                   "set state = 'held', error = null where state = 'parked'")},
@@ -424,8 +415,7 @@ struct databases_request *outbox_table_run(struct databases *db, const struct ou
                                            enum outbox_statement statement, const struct assent_bytes *args,
                                            uint32_t n, databases_cb cb, void *data)
 {
-    const bool for_client =
-        statement == OUTBOX_LOOKUP || statement == OUTBOX_FIND_KEY || statement == OUTBOX_EXISTS;
+    const bool for_client = statement == OUTBOX_LOOKUP;
     struct writer w;
     struct databases_request *r =
         create_request(db, table, for_client ? LOOKUP_TIMEOUT_MS : TIMEOUT_MS, cb, data, &w);

@@ -24,7 +24,6 @@ void outbox_table_init(struct outbox_table *table, const struct sm_outbox *store
 /* Each with its arguments, and the columns of its rows. */
 enum outbox_statement {
     OUTBOX_CREATE, /* unless the tables exist */
-    OUTBOX_EXISTS, /* -> a row if the table does */
     /* Fails without the tables.  A row if the cluster may not drain the table: 1 if a restored copy does. */
     OUTBOX_PROBE,
     /* location or NULL, "true" or "false" to force it -> 1 if the cluster owns it now, the name in SQL.  A
@@ -51,9 +50,7 @@ enum outbox_statement {
     /* xid -> state and error, empty without a row; no rows without ownership; ONGOING while it is locked */
     OUTBOX_LOOKUP,
     OUTBOX_FIND_ROW, /* the same for a row that has committed, so it ignores locks */
-    /* key, position -> state, position, xid of its last row up to there that this owner has not submitted */
-    OUTBOX_FIND_KEY,
-    OUTBOX_LIST, /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
+    OUTBOX_LIST,     /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
     /* These return the number of parked rows that they have changed.  The sweep releases those. */
     OUTBOX_RETRY_ALL,
     OUTBOX_CORRECT, /* xid, then url, key, payload, headers, options, step options, parent; NULL: it stays */

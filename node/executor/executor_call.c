@@ -384,7 +384,7 @@ static void take_response(struct call *c, int status, const char *error)
         error = text;
     }
     c->http = NULL;
-    if (status == STATUS_NO_GUARD_ROW && c->undoes_success && sm_level(ex->config.sm) >= LEVEL_RELEASE_0_6) {
+    if (status == STATUS_NO_GUARD_ROW && c->undoes_success) {
         outcome = SM_OUTCOME_SUCCESS; /* no repetition would find the row */
         error = "the action has succeeded, but its guard row is gone, so it was not compensated (410)";
         call_set_certainty(c, SM_HEURISTIC, error);

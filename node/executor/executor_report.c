@@ -69,9 +69,7 @@ static size_t report_bytes(const struct call *c)
 
 static void put_report(struct codec_writer *w, const struct call *c)
 {
-    bool doubted = c->certainty != SM_CERTAIN &&
-                   (c->op == SM_OP_TRY ? sm_level(c->ex->config.sm) >= LEVEL_RELEASE_0_6
-                                       : c->outcome == SM_OUTCOME_SUCCESS);
+    bool doubted = c->certainty != SM_CERTAIN && (c->op == SM_OP_TRY || c->outcome == SM_OUTCOME_SUCCESS);
     bool result = c->outcome == SM_OUTCOME_SUCCESS && c->result_kind != SM_RESULT_UNKNOWN;
     bool turns = result || doubted || c->turn != SM_TURN_NONE;
     codec_list(w, result    ? BRANCH_REPORT_RESULT + 1

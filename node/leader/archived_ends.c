@@ -103,7 +103,7 @@ static void on_timer(uv_timer_t *timer)
         return;
     }
     /* A leader installs no snapshot, and the request takes the state's lock itself. */
-    if (node->databases == NULL || sm_level(node->sm) < LEVEL_RELEASE_0_6 || !sm_find_horizon(node->sm).lost)
+    if (node->databases == NULL || !sm_find_horizon(node->sm).lost)
         return;
     if (!sm_archive_load(node->sm, &archive)) { /* it may be younger than the backup, and be enabled again */
         restart_pass(e, RETRY_MS);

@@ -366,15 +366,14 @@ static bool resolve(struct orphans *o, const struct orphan *r)
     (void)scoped_name(prepared_row_xid(&r->row), &session.ns);
     codec_arena_init(&arena);
     codec_writer_init(&w);
-    /* Below level 29, apply follows the former rule unless it is told. */
     struct command_fields fields = {.w = &w, .n = lost ? TXN_RESOLVE_PREDATES_RESTORE + 1 : 1};
     command_begin(&w, COMMAND_TXN_RESOLVE, &session, fields.n);
     command_field_text(&fields, TXN_RESOLVE_PREPARED_ID, r->row.name);
     if (lost)
         command_field_bool(&fields, TXN_RESOLVE_PREDATES_RESTORE, true);
     o->resolve.data = o;
-    constexpr uint32_t skipped =
-        1 << CHECK_SPACE; /* a prepared branch holds locks, also while the state is full */
+    /* A prepared branch holds locks, so it is resolved also while the state is full. */
+    constexpr uint32_t skipped = 1 << CHECK_SPACE;
     /* Anybody with access to the database may have chosen the name, so it is checked as a request is. */
     o->asking =
         command_decode(&arena, codec_written(&w), false, true, &command, why, sizeof why) == ASSENT_OK &&

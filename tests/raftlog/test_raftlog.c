@@ -398,8 +398,8 @@ static void applications_post_to_each_other(void **state)
     must_open(&nodes[1]);
     struct raftlog_peer p;
     until(raftlog_peer(nodes[0].log, 2, &p) && p.connected && p.advert.size > 0);
-    assert_int_equal(p.advert.size, 15);
-    assert_memory_equal(p.advert.base, "volume=1\nhttp=x", 15);
+    assert_int_equal(p.advert.size, 6);
+    assert_memory_equal(p.advert.base, "http=x", 6);
     assert_int_equal(raftlog_post(nodes[0].log, 2, text), 0);
     until(nodes[1].posts == 1);
     assert_string_equal(nodes[1].post, "1: hello");

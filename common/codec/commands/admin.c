@@ -81,7 +81,7 @@ static const struct field archive_advance_fields[] = {
     [ARCHIVE_ADVANCE_MISSING] = UINT("missing", 0, INT64_MAX),
     [ARCHIVE_ADVANCE_ERROR] = TEXT("error", 0, CALL_ERROR_BYTES_MAX),
     [ARCHIVE_ADVANCE_RETENTION_ERROR] = TEXT("retentionError", 0, CALL_ERROR_BYTES_MAX),
-    [ARCHIVE_ADVANCE_HOLD] = BOOL("hold", SINCE(29)),
+    [ARCHIVE_ADVANCE_HOLD] = BOOL("hold", 0),
     END,
 };
 static const struct field audit_fields[] = {
@@ -106,9 +106,8 @@ static const struct field resource_put_fields[] = {
     [RESOURCE_PUT_SASL] = WORD("sasl", 0, WORDS_SASL),
     [RESOURCE_PUT_VIRTUAL_HOST] = NAME("virtualHost", 0),
     [RESOURCE_PUT_FENCING] = WORD("fencing", 0, WORDS_FENCING),
-    [RESOURCE_PUT_SHARED_WITH] = TEXT("sharedWith", SINCE(LEVEL_RELEASE_0_6), SHARED_WITH_BYTES_MAX),
-    [RESOURCE_PUT_AUTHENTICATED] =
-        BOOL("authenticated", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_RELEASE_0_6)),
+    [RESOURCE_PUT_SHARED_WITH] = TEXT("sharedWith", 0, SHARED_WITH_BYTES_MAX),
+    [RESOURCE_PUT_AUTHENTICATED] = BOOL("authenticated", FIELD_INTERNAL | FIELD_VOLATILE),
     END,
 };
 static const struct field resource_assign_fields[] = {
@@ -125,7 +124,7 @@ static const struct field resource_bind_fields[] = {
     [RESOURCE_BIND_ROLE] = TEXT("role", 0, BINDING_TEXT_BYTES_MAX),
     [RESOURCE_BIND_DATABASE] = TEXT("database", 0, BINDING_TEXT_BYTES_MAX),
     [RESOURCE_BIND_SYNCHRONOUS] = BOOL("synchronous", 0),
-    [RESOURCE_BIND_INSTANCE] = TEXT("instance", SINCE(29), BINDING_TEXT_BYTES_MAX),
+    [RESOURCE_BIND_INSTANCE] = TEXT("instance", 0, BINDING_TEXT_BYTES_MAX),
     END,
 };
 static const struct field resource_checked_fields[] = {

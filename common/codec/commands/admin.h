@@ -23,11 +23,11 @@
     /* a database whose branches the cluster finishes itself */ \
     X(COMMAND_RESOURCE_PUT, 79, resource_put, FOR_ALL(ADMIN), 0, EFFECT_BEGINS) \
     X(COMMAND_RESOURCE_REMOVE, 80, resource_remove, FOR_ALL(ADMIN), 0, EFFECT_FREES) \
-    X(COMMAND_RESOURCE_ASSIGN, 92, resource_assign, FOR_ALL(ADMIN), 29, EFFECT_DECIDES) \
+    X(COMMAND_RESOURCE_ASSIGN, 92, resource_assign, FOR_ALL(ADMIN), 0, EFFECT_DECIDES) \
     /* the leader has identified the database behind a resource: statemachine/binding.h */ \
     X(COMMAND_RESOURCE_BIND, 99, resource_bind, INTERNAL, 0, EFFECT_FREES) \
     /* a finding of the check after a failover, or its end: statemachine/failover.h */ \
-    X(COMMAND_RESOURCE_CHECKED, 93, resource_checked, INTERNAL, 29, EFFECT_FREES) \
+    X(COMMAND_RESOURCE_CHECKED, 93, resource_checked, INTERNAL, 0, EFFECT_FREES) \
     /* who may log in, and what they may do then; also what lowers a role, and lets in who makes room */ \
     X(COMMAND_IDENTITY_PUT, 82, identity_put, FOR_ALL(ADMIN), 0, EFFECT_DECIDES) \
     /* a stolen token has to go at once */ \

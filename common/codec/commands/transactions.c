@@ -123,16 +123,13 @@ static const struct field txn_step_fields[] = {
     [TXN_STEP_KEEP_RESULT] = BOOL("keepResult", 0),
     [TXN_STEP_SIGNING_KEY] = TEXT("signingKey", FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX),
     [TXN_STEP_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
-    [TXN_STEP_TRANSACTION_TIMEOUT_MS] =
-        UINT("transactionTimeoutMs", FIELD_VOLATILE | SINCE(LEVEL_RELEASE_0_6), TXN_TIMEOUT_MS_MAX),
-    [TXN_STEP_BUSINESS_TYPE] = NAME("businessType", SINCE(LEVEL_RELEASE_0_6)),
-    [TXN_STEP_BUSINESS_KEY] = NAME("businessKey", SINCE(LEVEL_RELEASE_0_6)),
-    [TXN_STEP_OWNER] = NAME("owner", SINCE(LEVEL_RELEASE_0_6)),
-    [TXN_STEP_TRACEPARENT] =
-        TEXT("traceparent", FIELD_VOLATILE | SINCE(LEVEL_RELEASE_0_6), TRACEPARENT_BYTES_MAX),
-    [TXN_STEP_TRACESTATE] =
-        TEXT("tracestate", FIELD_VOLATILE | SINCE(LEVEL_RELEASE_0_6), TRACESTATE_BYTES_MAX),
-    [TXN_STEP_APPLICATION] = NAME("application", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_RELEASE_0_6)),
+    [TXN_STEP_TRANSACTION_TIMEOUT_MS] = UINT("transactionTimeoutMs", FIELD_VOLATILE, TXN_TIMEOUT_MS_MAX),
+    [TXN_STEP_BUSINESS_TYPE] = NAME("businessType", 0),
+    [TXN_STEP_BUSINESS_KEY] = NAME("businessKey", 0),
+    [TXN_STEP_OWNER] = NAME("owner", 0),
+    [TXN_STEP_TRACEPARENT] = TEXT("traceparent", FIELD_VOLATILE, TRACEPARENT_BYTES_MAX),
+    [TXN_STEP_TRACESTATE] = TEXT("tracestate", FIELD_VOLATILE, TRACESTATE_BYTES_MAX),
+    [TXN_STEP_APPLICATION] = NAME("application", FIELD_INTERNAL | FIELD_VOLATILE),
     END,
 };
 static const struct field txn_delegate_fields[] = {
@@ -142,7 +139,7 @@ static const struct field txn_delegate_fields[] = {
     [TXN_DELEGATE_SIGNING_KEY] = TEXT("signingKey", REQ | FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX),
     [TXN_DELEGATE_PAYLOAD] = BODY("payload", 0),
     [TXN_DELEGATE_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
-    [TXN_DELEGATE_INCARNATION] = TEXT("incarnation", SINCE(LEVEL_RELEASE_0_6), WORD_BYTES_MAX),
+    [TXN_DELEGATE_INCARNATION] = TEXT("incarnation", 0, WORD_BYTES_MAX),
     END,
 };
 static const struct field txn_conclude_fields[] = {
@@ -200,7 +197,7 @@ static const struct field saga_submit_fields[] = {
     OPTION_FIELDS(SAGA_SUBMIT_OPTIONS),
     [TRACESTATE_AT(SAGA_SUBMIT_OPTIONS)] = TRACESTATE,
     [SAGA_SUBMIT_APPLICATION] = APPLICATION,
-    [SAGA_SUBMIT_OF_ROW] = NAME("ofRow", FIELD_INTERNAL | SINCE(LEVEL_RELEASE_0_6)),
+    [SAGA_SUBMIT_OF_ROW] = NAME("ofRow", FIELD_INTERNAL),
     [SAGA_SUBMIT_OF_ROW + OF_ROW_CREATED_US] =
         UINT("rowCreatedUs", FIELD_INTERNAL | SINCE(LEVEL_ROWS_NAME_SAGAS), INT64_MAX),
     [SAGA_SUBMIT_OF_ROW + OF_ROW_MAY_HAVE_RUN] =
@@ -284,7 +281,7 @@ static const struct field branch_acknowledge_fields[] = {
     [ACKNOWLEDGE_RESULT] = RESULT(RESULT_BYTES_MAX),
     [ACKNOWLEDGE_OP] = WORD("op", 0, "action compensate"),
     [ACKNOWLEDGE_INCARNATION] = TEXT("incarnation", 0, WORD_BYTES_MAX),
-    [ACKNOWLEDGE_TOKEN] = UINT("token", SINCE(LEVEL_RELEASE_0_6), 0),
+    [ACKNOWLEDGE_TOKEN] = UINT("token", 0, 0),
     END,
 };
 static const struct field evidence_fields[] = {

@@ -31,7 +31,7 @@
     /* a prepared message moves to the end of its ordering key's queue */ \
     X(COMMAND_MESSAGE_REQUEUE, 120, message_requeue, FOR(CLIENT), 0, EFFECT_DECIDES) \
     /* a submitted message whose delay has not ended is never delivered */ \
-    X(COMMAND_MESSAGE_CANCEL, 125, message_cancel, FOR(CLIENT), 29, EFFECT_DECIDES) \
+    X(COMMAND_MESSAGE_CANCEL, 125, message_cancel, FOR(CLIENT), 0, EFFECT_DECIDES) \
     /* the outbox row of a step is discarded, because its transaction has rolled back */ \
     X(COMMAND_MESSAGE_DISCARD, 126, message_discard, INTERNAL, 30, EFFECT_FREES) \
     /* the leader drains an outbox table from now on, or no longer */ \
@@ -61,7 +61,7 @@
     /* the outcomes of transactions that another coordinator has finished */ \
     X(COMMAND_TXN_IMPORT, 110, txn_import, FOR(OPERATOR), 0, EFFECT_BEGINS) \
     /* how the lost cluster has ended transactions of the backup, according to the archive */ \
-    X(COMMAND_TXN_ARCHIVED_ENDS, 94, txn_archived_ends, INTERNAL, 29, EFFECT_FREES) \
+    X(COMMAND_TXN_ARCHIVED_ENDS, 94, txn_archived_ends, INTERNAL, 0, EFFECT_FREES) \
     /* what is to become of a prepared branch: the recovery rule */ \
     X(COMMAND_TXN_RESOLVE, 86, txn_resolve, FOR(CLIENT), 0, EFFECT_DECIDES)
 
@@ -232,9 +232,9 @@ enum { OUTBOX_REGISTER_RESOURCE, OUTBOX_REGISTER_IDENTITY, OUTBOX_REGISTER_RENEW
 #define BUSINESS_EXECUTE_APPLICATION 13
 /* Which of these positions a command has; 0: none. */
 uint32_t command_find_application(uint32_t type);
-/* If `*bytes` is a valid command that has such a field at this feature level, and names neither an
- * application nor an owner, it becomes a copy with `name` there.  Gives its memory to free(), else NULL. */
-void *command_name_application(struct assent_bytes *bytes, struct assent_bytes name, uint32_t level);
+/* If `*bytes` is a valid command that has such a field, and names neither an application nor an owner, it
+ * becomes a copy with `name` there.  Gives its memory to free(), else NULL. */
+void *command_name_application(struct assent_bytes *bytes, struct assent_bytes name);
 enum { MESSAGE_REQUEUE_XID };
 enum { MESSAGE_CANCEL_XID, MESSAGE_CANCEL_REASON };
 /* The saga is made of a row of an outbox table, whose resource this names. */

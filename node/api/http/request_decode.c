@@ -83,7 +83,7 @@ static int encode(struct request *r, const struct command_session *session, cons
                                                       : NULL;
     void *named = NULL;
     if (application != NULL)
-        named = command_name_application(&bytes, bytes_of(application), r->level);
+        named = command_name_application(&bytes, bytes_of(application));
     status = request_step(r, r->route->kind, bytes);
     free(named);
     free(respelled);

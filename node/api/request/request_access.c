@@ -54,7 +54,7 @@ static void *set_flag(struct assent_bytes *bytes, uint32_t field)
     return copy;
 }
 
-void *request_add_caller(const struct principal *p, uint32_t level, struct assent_bytes *bytes)
+void *request_add_caller(const struct principal *p, struct assent_bytes *bytes)
 {
     if (!p->known)
         return NULL;
@@ -65,7 +65,7 @@ void *request_add_caller(const struct principal *p, uint32_t level, struct assen
     if (confined != 0 &&
         principal_role(p, REACH_CLUSTER, default_namespace) < command_schema(type)->needs.role)
         return set_flag(bytes, confined);
-    return command_name_application(bytes, bytes_of(p->name), level);
+    return command_name_application(bytes, bytes_of(p->name));
 }
 
 struct assent_bytes request_find_key_namespace(const struct principal *p)

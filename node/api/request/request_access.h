@@ -16,7 +16,7 @@ int request_authorize(struct node *node, struct principal *p, struct assent_byte
 /* Add what a command records of a caller that has logged in: a transaction its application, a
  * registration that it has a tenant, and a clock's command that the role is not for all namespaces.  `*bytes`
  * may become a copy; gives its memory to free(), else NULL. */
-void *request_add_caller(const struct principal *p, uint32_t level, struct assent_bytes *bytes);
+void *request_add_caller(const struct principal *p, struct assent_bytes *bytes);
 
 /* The namespace that holds the idempotency key of a request that names none and needs none: the default one
  * if `p` is a client there, or else one of its own.  Borrowed from `p`. */

@@ -31,7 +31,7 @@ int request_step(struct request *r, enum route_kind kind, struct assent_bytes by
     void *sealed = NULL, *named = NULL;
     int status = ASSENT_OK;
     if (kind == ROUTE_COMMAND)
-        named = request_add_caller(&r->principal, r->level, &bytes);
+        named = request_add_caller(&r->principal, &bytes);
     if (kind != ROUTE_QUERY) {
         const struct seal *seal = kind == ROUTE_COMMAND ? r->node->seal : NULL;
         status = seal_command(seal, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);

@@ -296,7 +296,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         call->wait.proposal = (struct proposal){.data = call};
         call->reader = request_make_reader(rpc->node, &c->principal, bytes, false);
         void *respelled = command_respell(&command, &bytes), *sealed;
-        void *named = request_add_caller(&c->principal, upgrade_level(&rpc->node->upgrade), &bytes);
+        void *named = request_add_caller(&c->principal, &bytes);
         status = seal_command(rpc->node->seal, &bytes, &sealed, why, sizeof why);
         if (status == ASSENT_OK)
             status = reserve_call(call, bytes.size, why, sizeof why);

@@ -563,39 +563,6 @@ static void addresses_are_taken_apart(void **state)
     assert_string_equal(out, "0.0.0.0:2");
 }
 
-static void a_removed_option_is_ignored_or_fails_the_start(void **state)
-{
-    static const struct {
-        const char *name, *variable, *value;
-        bool is_ignored;
-    } rows[] = {{"branch-refuse-pages", "BRANCH_REFUSE_PAGES", "true", true},
-                {"branch-refuse-pages", "BRANCH_REFUSE_PAGES", "false", false},
-                {"bootstrap-wait-s", "BOOTSTRAP_WAIT_S", "31536000", true},
-                {"bootstrap-wait-s", "BOOTSTRAP_WAIT_S", "1h\r", true},
-                {"bootstrap-wait-s", "BOOTSTRAP_WAIT_S", "0", false}};
-    (void)state;
-    for (size_t i = 0; i < 3 * (sizeof rows / sizeof rows[0]); i++) {
-        const size_t row = i / 3, source = i % 3;
-        char path[] = "/tmp/assent-config-XXXXXX", err[CONFIG_ERROR_BYTES], flag[64], variable[64], file[64];
-        snprintf(flag, sizeof flag, "--%s=%s", rows[row].name, rows[row].value);
-        snprintf(variable, sizeof variable, "ASSENT_%s=%s", rows[row].variable, rows[row].value);
-        snprintf(file, sizeof file, "%s: %s\nhold-ms: 7\n", rows[row].name, rows[row].value);
-        text_file(path, "%s", source == 0 ? file : "hold-ms: 7\n");
-        char *env[] = {source == 1 ? variable : NULL, NULL};
-        struct config c;
-        assert_int_equal(load(&c, env, err, BASE, "--config", path, source == 2 ? flag : NULL, NULL),
-                         rows[row].is_ignored ? CONFIG_RUN : CONFIG_ERROR);
-        if (rows[row].is_ignored) {
-            assert_int_equal(c.hold_ms, 7);
-        } else {
-            assert_non_null(strstr(err, rows[row].name));
-            assert_non_null(strstr(err, "upgrade notes"));
-        }
-        config_close(&c);
-        unlink(path);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -604,7 +571,6 @@ int main(void)
         cmocka_unit_test(an_address_may_say_what_it_serves),
         cmocka_unit_test(values_are_taken_as_people_type_them),
         cmocka_unit_test(null_sets_nothing),
-        cmocka_unit_test(a_removed_option_is_ignored_or_fails_the_start),
         cmocka_unit_test(zero_is_a_value_like_any_other),
         cmocka_unit_test(mistakes_get_a_sentence),
         cmocka_unit_test(what_is_required_is_asked_for),
