@@ -65,7 +65,8 @@ interface Response {
 class InDoubt extends Error {}
 
 function parseResponse<T>({ status, text }: Response): T {
-  let envelope: { success?: boolean; data?: T; error?: { code: string; message: string; retryable?: boolean } } | undefined;
+  let envelope:
+    { success?: boolean; data?: T; error?: { code: string; message: string; retryable?: boolean } } | undefined;
   try {
     envelope = JSON.parse(text) as typeof envelope;
   } catch {

@@ -65,7 +65,7 @@ class Table(NamedTuple):
     location: str  # on PostgreSQL, the POSTGRESQL_SERVER at which the recorded location was verified
 
     async def insert(self, sender: Sender, message: Message, parent: Call | None) -> str | None:
-        """Return the row's xid, or None if the connection leads to a copy, or on PostgreSQL if the owner has changed."""
+        """Return the row's xid, or None if the connection leads to a copy, or on PostgreSQL to a new owner."""
         suffix = secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
         xid = message.xid or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{suffix}"
         values = (
