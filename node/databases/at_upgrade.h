@@ -8,9 +8,9 @@
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
 
-/* Upgrade a resource whose kind has AT mode.  SUCCESS also if there was nothing to do, or if its account may
- * not use AT mode.  It also grants what owner_access.h finds missing, with or without AT mode.  Otherwise as the
- * requests of databases.h. */
+/* Upgrade a resource whose kind has AT mode.  SUCCESS also if there was nothing to do, or if its account
+ * may not use AT mode.  It also grants what owner_access.h finds missing, with or without AT mode.
+ * Otherwise as the requests of databases.h. */
 struct databases_request *at_upgrade_resource(struct databases *db, struct assent_bytes resource,
                                               uint32_t timeout_ms, databases_cb cb, void *data);
 

@@ -343,7 +343,8 @@ void call_roll_back_statements(struct databases_request *r, task_step next);
 /* MariaDB: the session has written a table without transactions.  Set `leaves_writes`, unless that can only have
  * been a temporary or exempt one.  `next` gets the response of the catalog. */
 void call_confirm_remains(struct databases_request *r, task_step next);
-/* Go on with `next`.  If an earlier try of the branch may have been interrupted, first set `may_leave_writes`. */
+/* Go on with `next`.  If an earlier try of the branch may have been interrupted, first set
+ * `may_leave_writes`. */
 void call_check_earlier_tries(struct databases_request *r, task_step next);
 /* All operations of at:// but confirm. */
 void call_at(struct databases_request *r, const struct conn_answer *a);

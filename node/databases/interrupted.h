@@ -1,8 +1,8 @@
 /* Which branches may have had a try whose end this node has not seen.
  *
- * On MariaDB and MySQL such a try may have written a table without transactions, and only its own session knew of
- * that (call_remains.c).  Nothing is stored, because a new leader suspects every transaction that has begun before
- * its term. */
+ * On MariaDB and MySQL such a try may have written a table without transactions, and only its own session
+ * knew of that (call_remains.c).  Nothing is stored, because a new leader suspects every transaction that
+ * has begun before its term. */
 #ifndef NODE_DATABASES_INTERRUPTED_H
 #define NODE_DATABASES_INTERRUPTED_H
 

@@ -1,14 +1,15 @@
 /* The SQL that keeps the backups of a PostgreSQL database working.
  *
- * pg_dump fails at the first table or sequence that its role may not read, and those that the resource's account
- * creates belong to that account.  So the owners of the database and of the schema, who can drop them anyway, get
- * the right to read them. */
+ * pg_dump fails at the first table or sequence that its role may not read, and those that the resource's
+ * account creates belong to that account.  So the owners of the database and of the schema, who can drop
+ * them anyway, get the right to read them. */
 #ifndef NODE_DATABASES_OWNER_ACCESS_H
 #define NODE_DATABASES_OWNER_ACCESS_H
 
-/* A statement for the relations `c` in the schemas `n` that meet the condition and belong to the account.  It
- * writes only what is missing.  A grant fails if another session changes the same row of the catalog; then the
- * next run repeats it.  The role pg_database_owner, which follows a change of the owner, needs version 14. */
+/* A statement for the relations `c` in the schemas `n` that meet the condition and belong to the account.
+ * It writes only what is missing.  A grant fails if another session changes the same row of the catalog;
+ * then the next run repeats it.  The role pg_database_owner, which follows a change of the owner, needs
+ * version 14. */
 #define OWNER_ACCESS_GRANT(condition)                                                                        \
     "do $access$ declare o record; begin for o in "                                                          \
     "select c.oid::regclass as relation, n.oid::regnamespace as schema, n.nspowner, reader, "                \

@@ -19,8 +19,8 @@ void database_try_place(struct place *place)
     place->size = place->host_size = place->size + size;
 }
 
-/* An interrupted try may have written a table without transactions.  A rollback that has certainly left such a
- * write says more, and so does a cancel that has a finding of its own. */
+/* An interrupted try may have written a table without transactions.  A rollback that has certainly left
+ * such a write says more, and so does a cancel that has a finding of its own. */
 static void report_possible_writes(struct call *c, enum sm_outcome outcome,
                                    char error[CALLER_ERROR_BYTES_MAX])
 {

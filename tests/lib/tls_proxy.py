@@ -6,6 +6,7 @@ import socketserver
 import ssl
 import threading
 from pathlib import Path
+from typing import Any
 
 SSL_REQUEST_BYTES = 8
 READY_FOR_QUERY = b"Z\0\0\0\5"
@@ -28,7 +29,7 @@ class TlsProxy(socketserver.ThreadingTCPServer):
         self.shutdown()
         self.server_close()
 
-    def finish_request(self, request: socket.socket, _address: object) -> None:
+    def finish_request(self, request: Any, _address: object) -> None:
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.server_port)) as server:
             request.recv(SSL_REQUEST_BYTES, socket.MSG_WAITALL)
             request.sendall(b"S")

@@ -140,8 +140,8 @@ static void respond_with_table(struct call *c, const char *name)
 static void on_claimed(void *data, const struct databases_answer *answer)
 {
     struct call *c = data;
-    /* On MariaDB the asking sender may itself hold the lock, since it has looked for the owner's row.  The probe has
-     * found no other owner, and the relay claims the table before it reads a row. */
+    /* On MariaDB the asking sender may itself hold the lock, since it has looked for the owner's row.  The
+     * probe has found no other owner, and the relay claims the table before it reads a row. */
     if (answer->outcome == SM_OUTCOME_ONGOING && c->kind == OUTBOX_CALL_CREATE && !c->is_postgresql) {
         c->job.request = NULL;
         respond_with_table(c, c->table.name);

@@ -85,7 +85,8 @@ def check_large_records(cluster, server):
         cluster.call("PUT", "/resource/proxied", server.resource | {"address": proxy.address, "tls": "require"})
         cluster.call("POST", "/resource/proxied/outbox/create", {})
         for size in range(4000, 4600, 100):
-            server.execute(f"insert into assent_outbox (url, payload) select 'void:', repeat('7', {size}) from generate_series(1, 7)")
+            server.execute(f"insert into assent_outbox (url, payload) select 'void:', repeat('7', {size}) "
+                           "from generate_series(1, 7)")
             cluster.call("POST", "/resource/proxied/outbox/notify", {})
             until(lambda: server.execute("select count(*) from assent_outbox") == "0", f"rows of {size} bytes are read")
     print("[ok] large records", flush=True)

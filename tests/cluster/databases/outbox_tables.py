@@ -840,8 +840,8 @@ CHECKS = [check_content, check_trace, check_sagas, check_unread_rows,
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
-          check_locked_owner, check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers, check_encodings,
-          check_claim_after_removal, check_old_snapshot, check_fast_clock, check_other_clusters]
+          check_locked_owner, check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers,
+          check_encodings, check_claim_after_removal, check_old_snapshot, check_fast_clock, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:

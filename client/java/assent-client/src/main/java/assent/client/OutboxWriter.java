@@ -239,7 +239,8 @@ public final class OutboxWriter {
         String prefix = created.required("xidPrefix").asText();
         String location = created.path("location").asText();
         OutboxTable found = location.isEmpty() || GuardRows.isPostgresql(connection) ? readCreatedTable(connection, name, prefix)
-                : OutboxTable.locate(connection, client.namespace(), name, created.required("resource").asText(), prefix, location);
+                : OutboxTable.locate(connection, client.namespace(), name, created.required("resource").asText(), prefix,
+                        location);
         if (found == null || !found.xidPrefix().equals(prefix)) {
             throw refuseConnection(null);
         }
