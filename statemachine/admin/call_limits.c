@@ -12,7 +12,6 @@
 #include "statemachine/shared/sm.h"
 
 #define LIMITS_FORMAT 1
-static_assert(CALL_LIMIT_PREFIX_BYTES_MAX == CALL_LIMIT_PREFIX_BYTES_MAX, "the schema bounds a prefix");
 
 static const char limits_key[] = "call_limits";
 
