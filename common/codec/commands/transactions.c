@@ -11,35 +11,23 @@
 #define HEADERS_MAX 64
 /* W3C traceparent has 55 characters; room for its next version. */
 #define TRACEPARENT_BYTES_MAX 128
-#define HEADERS(n, f)                                                                                        \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_TEXTS, .flags = FIELD_SECRET | (f), .max = HEADERS_MAX                      \
-    }
+#define HEADERS(n, f) {.name = n, .kind = FIELD_TEXTS, .flags = FIELD_SECRET | (f), .max = HEADERS_MAX}
 #define RESOURCE(f)                                                                                          \
-    {                                                                                                        \
-        .name = "resource", .kind = FIELD_TEXT, .flags = FIELD_NAME | FIELD_SCOPED | (f),                    \
-        .max = FREEZE_RESOURCE_BYTES_MAX                                                                     \
-    }
+    {.name = "resource",                                                                                     \
+     .kind = FIELD_TEXT,                                                                                     \
+     .flags = FIELD_NAME | FIELD_SCOPED | (f),                                                               \
+     .max = FREEZE_RESOURCE_BYTES_MAX}
 /* JSON, or from doors that carry other things a text that is sent as it is. */
 #define BODY(n, f)                                                                                           \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_JSON, .flags = FIELD_BODY | FIELD_SECRET | (f),                             \
-        .max = ASSENT_PAYLOAD_BYTES_MAX                                                                      \
-    }
+    {.name = n, .kind = FIELD_JSON, .flags = FIELD_BODY | FIELD_SECRET | (f), .max = ASSENT_PAYLOAD_BYTES_MAX}
 /* What an action or a try has returned. */
-#define RESULT(m)                                                                                            \
-    {                                                                                                        \
-        .name = "result", .kind = FIELD_JSON, .flags = FIELD_SECRET, .max = (m)                              \
-    }
+#define RESULT(m) {.name = "result", .kind = FIELD_JSON, .flags = FIELD_SECRET, .max = (m)}
 #define RESULT_OPTION_FIELDS(at)                                                                             \
     [(at)] = BOOL("keepResult", 0),                                                                          \
     [(at) + 1] = {.name = "useResults", .kind = FIELD_LIST, .flags = FIELD_NAME, .max = RESULT_SOURCES_MAX}
 /* A name of the command's namespace. */
 #define SCOPED(n, f)                                                                                         \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_TEXT, .flags = FIELD_NAME | FIELD_SCOPED | (f),                             \
-        .max = ASSENT_NAME_BYTES_MAX                                                                         \
-    }
+    {.name = n, .kind = FIELD_TEXT, .flags = FIELD_NAME | FIELD_SCOPED | (f), .max = ASSENT_NAME_BYTES_MAX}
 /* Which transactions are meant, from field number `at` on; `most` bytes of statuses. */
 #define FILTER_FIELDS(at, most)                                                                              \
     [(at) + QUERY_TXN_LIST_STATUS] = {.name = "status",                                                      \
@@ -81,10 +69,11 @@
             [(at) + OPTION_HOLD] = BOOL("hold", FIELD_INTERNAL)
 /* A URL that a branch of a registered database does without. */
 #define SERVICE_URL(n, at)                                                                                   \
-    {                                                                                                        \
-        .name = n, .kind = FIELD_TEXT, .flags = REQ, .max = ASSENT_URL_BYTES_MAX,                            \
-        .unless = TXN_BRANCH_RESOURCE - (at)                                                                 \
-    }
+    {.name = n,                                                                                              \
+     .kind = FIELD_TEXT,                                                                                     \
+     .flags = REQ,                                                                                           \
+     .max = ASSENT_URL_BYTES_MAX,                                                                            \
+     .unless = TXN_BRANCH_RESOURCE - (at)}
 static const struct field statement_fields[] = {
     [STATEMENT_SQL] = TEXT("sql", REQ, STATEMENT_BYTES_MAX),
     [STATEMENT_ANY] = BOOL("any", 0),
