@@ -350,6 +350,29 @@ def check_parents(w: World) -> None:
     w.expect("/late-command", 2)
 
 
+def check_compensations(w: World) -> None:
+    """Only the key "state" has a message between the step's row and its compensation's."""
+    def insert(body: str, key: str, parent: str, branch: str) -> str:
+        return w.insert(f"/undo-{key}", body, key, parent=parent, parent_branch=branch)
+
+    for xid in "first", "second":
+        w.cluster.call("POST", "/transaction/begin", {"xid": xid})
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "first"})
+    for key in "event", "state":
+        w.run(w.insert(f"/undo-{key}", "earlier", key), insert("step", key, "first", "1"), insert("step", key, "second", "1"))
+    w.run(w.insert("/undo-state", "between", "state"))
+    for key in "event", "state":
+        w.run(insert("undo-1", key, "first", "!undo:1"), insert("undo-2", key, "second", "!undo:1"),
+              w.insert(f"/undo-{key}", "later", key))
+    w.await_states(waiting=2, held=7)
+    w.cluster.kill_leader()
+    w.cluster.start()
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "second"})
+    w.expect("/undo-state", "earlier", "between", "undo-1", "undo-2", "later")
+    w.expect("/undo-event", "earlier", "later")
+    w.await_states()
+
+
 def skip_parked_row(w: World, xid: str, cause: str) -> None:
     w.await_states(parked=1)
     assert cause in w.list_rows()[xid]["lastError"], w.list_rows()
@@ -837,6 +860,7 @@ def check_other_clusters(w: World) -> None:
 
 CHECKS = [check_content, check_trace, check_sagas, check_unread_rows,
           check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
+          check_compensations,
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
