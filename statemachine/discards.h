@@ -1,14 +1,15 @@
 /* Whether the outbox row of a compensation is discarded with that of its step.
  *
- * A rollback discards the rows of a step, so no consumer needs to hear of its compensation.  But a later message
- * of the same ordering key may describe a state that includes the step, and only the compensation's message
- * corrects that.  The leader therefore records each step whose row it discards, and the next message of that
- * key ends the record.  A compensation's row is discarded only while its step is on record.
+ * A rollback discards the rows of a step, so no consumer needs to hear of its compensation.  But a later
+ * message of the same ordering key may describe a state that includes the step, and only the compensation's
+ * message corrects that.  The leader therefore records each step whose row it discards, and the next message
+ * of that key ends the record.  A compensation's row is discarded only while its step is on record.
  *
- * A record does not move with its namespace, does not count after a restore, and ends with the retention.  The
- * compensation's row is then delivered.
+ * A record does not move with its namespace, does not count after a restore, and ends with the retention.
+ * The compensation's row is then delivered.
  *
- *   META  "discards/" hash of namespace and key  -> the time of the last step, its timer's time, a hash of each step */
+ *   META  "discards/" hash of namespace and key  -> the time of the last step, its timer's time,
+ *                                                   a hash of each step */
 #ifndef STATEMACHINE_DISCARDS_H
 #define STATEMACHINE_DISCARDS_H
 

@@ -34,8 +34,8 @@ static inline bool scope_is_message(const struct assent_guard_call *call)
     return call->is_message || (strcmp(call->trans_type, "msg") == 0 && strcmp(call->branch, "00") != 0);
 }
 
-/* The compensation of a step that only waits is the first call of its branch, so it is guarded like the delivery
- * of a message. */
+/* The compensation of a step that only waits is the first call of its branch, so it is guarded like the
+ * delivery of a message. */
 static inline const char *scope_get_op(const struct assent_guard_call *call)
 {
     return call->only_waited ? "action" : call->op;

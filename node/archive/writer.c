@@ -316,7 +316,8 @@ static void write_batch(struct archive_writer *w, const struct sm_archive *archi
         report_failure(w, archive, "the leader could not encode the batch");
 }
 
-/* The stream is new after a restore, and if the backup is older than the archive, after enabling that again. */
+/* The stream is new after a restore, and if the backup is older than the archive, after enabling that
+ * again. */
 static bool are_outcomes_due(const struct archive_writer *w, const struct sm_archive *archive)
 {
     struct sm *sm = w->node->sm;

@@ -16,8 +16,8 @@
 
 #include "statemachine/transactions/branch.h"
 
-/* Shrink an ended transaction, unless an operator, an enclosing transaction or a late compensation may still need
- * its rows.  False: rows are left; call again. */
+/* Shrink an ended transaction, unless an operator, an enclosing transaction or a late compensation may still
+ * need its rows.  False: rows are left; call again. */
 bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Was such a branch registered?  Of a shrunk transaction this is known only if it is committed. */
 bool txn_has_branch(struct store_txn *store, struct assent_bytes xid, const struct txn *t,

@@ -539,7 +539,8 @@ def check_late_outcomes(pg, _participant):
         until(lambda: cluster.call("GET", f"/transaction/{xids[-1]}", None, "shop").get("archived"), "they have shrunk")
         cluster.ctl("snapshot", "save", backups[0], check=True)
         for xid in xids:
-            cluster.call("POST", "/transaction/rollback", {"xid": xid, "outcome": "HEURISTIC", "reason": "it has committed"}, "shop")
+            cluster.call("POST", "/transaction/rollback",
+                         {"xid": xid, "outcome": "HEURISTIC", "reason": "it has committed"}, "shop")
         cluster.await_archived()
         assert list_archived() == xids
         review(cluster, xids.pop())

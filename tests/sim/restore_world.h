@@ -34,8 +34,7 @@ struct part {
     int effects;      /* how often its work is in effect; an operator's hand passes by the guard */
     bool is_reserved; /* a try holds something */
     bool is_step;     /* a declared one */
-    bool
-        is_payment; /* its step only waits; the webhook comes until the cluster has taken it, and never again */
+    bool is_payment;  /* its step only waits; the webhook comes only until the cluster has taken it */
 };
 
 struct outbox_row {

@@ -1,6 +1,7 @@
 /* assent-sim-restores: a backup at any point, further work and operators' actions, then a restore.
  * Afterwards every transaction whose participants contradict its status must have an outcome.
- * The cluster must also keep its database, its outbox rows and the archive's outcomes, whatever its clock shows.
+ * The cluster must also keep its database, its outbox rows and the archive's outcomes, whatever its clock
+ * shows.
  *
  *     assent-sim-restores SEEDS          seeds 1 to SEEDS
  *     assent-sim-restores SEEDS LEVEL    under the rules of an earlier feature level

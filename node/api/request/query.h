@@ -34,8 +34,8 @@ struct query {
     struct archive_read *archive;
 };
 
-/* True: it has ended; use its result and call query_release().  `why` is space for a message.  False: it waits
- * for a database, and `cb` fires later. */
+/* True: it has ended; use its result and call query_release().  `why` is space for a message.  False: it
+ * waits for a database, and `cb` fires later. */
 [[nodiscard]] bool query_advance(struct query *q, char *why, size_t why_size);
 /* Until then the result may be borrowed from the state, so nothing else may call node_sm_enter(). */
 void query_release(struct query *q);

@@ -101,7 +101,8 @@ static int add_evidence(struct decision_check *check)
 static void on_summarized(struct resource_call *call, int status, struct codec_writer *result,
                           const char *detail);
 
-/* Go on until a database has to be waited for (`waiting`), or the command has its evidence, or either fails. */
+/* Go on until a database has to be waited for (`waiting`), or the command has its evidence, or either
+ * fails. */
 static int advance_check(struct decision_check *check)
 {
     while (check->status == ASSENT_OK && check->next < check->n) {

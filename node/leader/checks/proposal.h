@@ -95,7 +95,8 @@ void proposal_watch_end(struct proposal *p);
 
 /* End a wait, with what `run` would have returned.  `why` is borrowed until return, and may be NULL. */
 void proposal_resume(struct proposal *p, int status, const char *why);
-/* End a wait with an encoded result in place of the log's, which has no position unless the check sets one. */
+/* End a wait with an encoded result in place of the log's, which has no position unless the check sets
+ * one. */
 void proposal_respond(struct proposal *p, struct assent_bytes result);
 
 #endif /* NODE_LEADER_CHECKS_PROPOSAL_H */

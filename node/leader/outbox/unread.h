@@ -8,7 +8,8 @@
  *     that takes too long, or it is parked  BUSY
  *     a table cannot be read                BUSY
  *
- * A row is deleted only after its transaction is in the state, so the log finds one that the search missed. */
+ * A row is deleted only after its transaction is in the state, so the log finds one that the search
+ * missed. */
 #ifndef NODE_LEADER_OUTBOX_UNREAD_H
 #define NODE_LEADER_OUTBOX_UNREAD_H
 

@@ -43,8 +43,8 @@ static int refuse_empty_filter(struct apply *a, const char *name)
     return refuse(a, ASSENT_INVALID, "%s: this value filters nothing; give another, or leave it out", name);
 }
 
-/* A filter that is given but matches everything is usually a variable that was not set.  An empty text is always
- * an error.  False is one if no other filter is left, or if the action cannot be undone. */
+/* A filter that is given but matches everything is usually a variable that was not set.  An empty text is
+ * always an error.  False is one if no other filter is left, or if the action cannot be undone. */
 static int check_filter(struct apply *a, const struct order *o)
 {
     const struct command *c = a->command;

@@ -8,7 +8,8 @@
  *   in the rollback, before the step's turn     the same                      contradiction.c flags it
  *   later, or for a step that was not reached   it runs at once, out of turn  the same
  *
- * A saga that is ROLLED_BACK is ROLLING_BACK again for that call, so it does not shrink while one may come. */
+ * A saga that is ROLLED_BACK is ROLLING_BACK again for that call, so it does not shrink while one may
+ * come. */
 #include <stdio.h>
 
 #include "statemachine/transactions/result.h"
