@@ -16,12 +16,12 @@ import threading
 import time
 import uuid
 from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Callable
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "tests/lib"))
 from nodes import Cluster  # noqa: E402
+from participant import Call, Participant  # noqa: E402
 from processes import until  # noqa: E402
 
 NAMESPACE = "shop"
@@ -43,46 +43,22 @@ class History:
     restores: int = 0
 
 
-def serve(handle: Callable[[BaseHTTPRequestHandler, bytes], tuple[int, dict[str, str], bytes]]) -> str:
-    class Handler(BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            status, headers, body = handle(self, self.rfile.read(int(self.headers["Content-Length"] or 0)))
-            self.send_response(status)
-            for name, value in {**headers, "Content-Length": str(len(body))}.items():
-                self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(body)
-
-        do_GET = do_POST
-
-        def log_message(self, *_: Any) -> None:
-            pass
-
-    class Server(ThreadingHTTPServer):
-        def handle_error(self, *_: Any) -> None:
-            """Its clients are killed."""
-
-    server = Server(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return f"127.0.0.1:{server.server_port}"
-
-
 class Workload:
     def __init__(self, clusters: list[Cluster], seed: int) -> None:
         self.clusters, self.history, self.stopping = clusters, History(), threading.Event()
-        self.participant = serve(self.record_call)
+        self.participant = Participant(self.record_call).address
         self.gates = [threading.Lock() for _ in range(CLIENTS)]
         self.only_repeats = False
         self.sent: list[tuple[str, str, dict[str, Any]]] = []
         self.threads = [threading.Thread(target=self.run_client, args=[random.Random(seed + i), self.gates[i]], daemon=True)
                         for i in range(CLIENTS)]
 
-    def record_call(self, request: BaseHTTPRequestHandler, _: bytes) -> tuple[int, dict[str, str], bytes]:
+    def record_call(self, request: Call) -> int:
         incarnations = self.history.calls[request.headers["Assent-Xid"]]
         if not incarnations:
             self.history.tokens.append((time.monotonic(), int(request.headers["Assent-Token"])))
         incarnations.add(request.headers["Assent-Incarnation"])
-        return 200, {}, b""
+        return 200
 
     def make_request(self, dice: random.Random) -> tuple[str, str, dict[str, Any]]:
         key = uuid.uuid4().hex
@@ -131,7 +107,7 @@ class Mover:
 
     def __init__(self, clusters: list[Cluster], history: History) -> None:
         self.clusters, self.history = clusters, history
-        self.proxies = [serve(self.make_proxy(cluster)) for cluster in clusters]
+        self.proxies = [Participant(self.make_proxy(cluster)).address for cluster in clusters]
         self.passed: set[tuple[str, bool, str]] = set()
         self.process: subprocess.Popen[str] | None = None
         self.is_sealed, self.stop_at = False, ""
@@ -144,20 +120,20 @@ class Mover:
         self.process.kill()
         return True
 
-    def make_proxy(self, cluster: Cluster) -> Callable[[BaseHTTPRequestHandler, bytes], tuple[int, dict[str, str], bytes]]:
-        def forward(request: BaseHTTPRequestHandler, body: bytes) -> tuple[int, dict[str, str], bytes]:
-            is_move = request.command == "POST" and request.path.startswith("/api/v1/namespace/")
-            step = json.loads(body).get("step", request.path.split("/")[-1]) if is_move else ""
+    def make_proxy(self, cluster: Cluster) -> Callable[[Call], tuple[int, bytes, dict[str, str]]]:
+        def forward(request: Call) -> tuple[int, bytes, dict[str, str]]:
+            is_move = request.method == "POST" and request.path.startswith("/api/v1/namespace/")
+            step = json.loads(request.body).get("step", request.path.split("/")[-1]) if is_move else ""
             if self.interrupt(step, "before"):
-                return 503, {}, b""
+                return 503, b"", {}
             leader = cluster.find_leader()
             view = leader.read_view()
-            status, text = leader.request(request.command, request.path, body or None,
+            status, text = leader.request(request.method, request.path, request.body or None,
                                           {k: v for k, v in request.headers.items() if k.startswith(("X-Assent", "Assent"))})
             self.interrupt(step, "after")
             self.is_sealed = self.is_sealed or '"status":"SEALED"' in text
-            return status or 504, {"Assent-Cluster": view.get("clusterIdentity", "unknown"),
-                                   "Assent-Cluster-Generation": view.get("generation", "unknown")}, text.encode()
+            return status or 504, text.encode(), {"Assent-Cluster": view.get("clusterIdentity", "unknown"),
+                                                  "Assent-Cluster-Generation": view.get("generation", "unknown")}
         return forward
 
     def run_command(self, source: int, *more: str) -> int:

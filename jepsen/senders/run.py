@@ -8,7 +8,6 @@ if all that holds."""
 import argparse
 import collections
 import contextlib
-import http.server
 import json
 import os
 import shutil
@@ -27,6 +26,7 @@ from brokers import Kafka, RabbitMq  # noqa: E402
 from databases import MySql, Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from participant import Call, Participant  # noqa: E402
 from processes import until  # noqa: E402
 
 FRAMEWORKS = ["spring", "sqlalchemy", "django"]
@@ -52,27 +52,17 @@ class Service(contextlib.AbstractContextManager["Service"]):
         self.is_up = True
 
     def __enter__(self) -> "Service":
-        service = self
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_POST(self) -> None:
-                body, accepts = self.rfile.read(int(self.headers["Content-Length"])), service.is_up
-                if accepts:
-                    service.records.append((f"{self.headers['Assent-Xid']} {self.headers['Assent-Incarnation']}", body))
-                with contextlib.suppress(OSError):
-                    self.send_response(200 if accepts else 500)
-                    self.send_header("Content-Length", "0")
-                    self.end_headers()
-
-            def log_message(self, *arguments: Any) -> None:
-                pass
-
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        self.server = Participant(self.take_message)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.server.shutdown()
+        self.server.close()
+
+    def take_message(self, call: Call) -> int:
+        if not self.is_up:
+            return 500
+        self.records.append((f"{call.headers['Assent-Xid']} {call.headers['Assent-Incarnation']}", call.body))
+        return 200
 
     def kill(self) -> None:
         self.is_up = False
@@ -250,7 +240,7 @@ def create_database(kind: str) -> Any:
 
 def create_target(broker: Any, cluster: Cluster) -> str:
     if isinstance(broker, Service):
-        return f"http://127.0.0.1:{broker.server.server_port}"
+        return broker.server.url
     cluster.call("PUT", "/resource/events", broker.resource)
     if isinstance(broker, Kafka):
         broker.create_topic("orders")

@@ -1,15 +1,13 @@
 """What the tests of the archive add to the shared fixture: a participant, and requests about the archive."""
-import contextlib
-import http.server
 import json
 import os
 import sys
-import threading
 import uuid
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import databases  # noqa: E402
 import nodes  # noqa: E402
+import participant  # noqa: E402
 from processes import until  # noqa: E402
 
 __all__ = ["Cluster", "Participant", "Postgres", "until"]
@@ -22,38 +20,17 @@ class Postgres(databases.Postgres):
         super().__init__(["synchronous_commit=off", "wal_writer_delay=10s", "timezone=Asia/Shanghai"], primary=primary)
 
 
-class Participant(contextlib.AbstractContextManager):
+class Participant(participant.Participant):
     """Agrees at `url` and refuses at `url`/refuse.  `alerts` has what was posted to `url`/alert."""
 
     def __init__(self):
-        alerts = self.alerts = []
+        self.alerts = []
+        super().__init__(self.take_call)
 
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_POST(self):
-                body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-                if self.path == "/alert":
-                    alerts.append(json.loads(body))
-                self.send_response(409 if self.path.startswith("/refuse") else 200)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
-
-            do_GET = do_POST
-
-            def log_message(self, *_):
-                pass
-
-        class Server(http.server.ThreadingHTTPServer):
-            request_queue_size = 1024
-
-            def handle_error(self, *_):
-                """A killed leader leaves broken connections."""
-
-        self.server = Server(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
-        threading.Thread(target=self.server.serve_forever, args=[0.05], daemon=True).start()
-
-    def __exit__(self, *_):
-        self.server.shutdown()
+    def take_call(self, call):
+        if call.path == "/alert":
+            self.alerts.append(json.loads(call.body))
+        return 409 if call.path.startswith("/refuse") else 200
 
 
 class Cluster(nodes.Cluster):

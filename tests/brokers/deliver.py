@@ -6,7 +6,6 @@ import base64
 import contextlib
 import glob
 import hashlib
-import http.server
 import json
 import os
 import pathlib
@@ -14,7 +13,6 @@ import re
 import signal
 import subprocess
 import sys
-import threading
 import urllib.parse
 import uuid
 
@@ -22,6 +20,7 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 from brokers import PASSWORD, Kafka, RabbitMq, read_kafka_topic  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from participant import Participant  # noqa: E402
 from processes import free_ports, until  # noqa: E402
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -506,19 +505,15 @@ class RabbitMqCases(Cases):
         assert len(self.broker.read("ordinary")) == 1
 
     def case_bytes_over_http(self):
-        class Receiver(http.server.BaseHTTPRequestHandler):
-            def do_POST(self):
-                calls.append((urllib.parse.unquote_to_bytes(self.headers["Assent-Key"]), self.headers["Assent-Tombstone"],
-                              self.headers["Content-Type"], self.rfile.read(int(self.headers["Content-Length"]))))
-                self.send_response(204)
-                self.end_headers()
+        def receive(call):
+            calls.append((urllib.parse.unquote_to_bytes(call.headers["Assent-Key"]), call.headers["Assent-Tombstone"],
+                          call.headers["Content-Type"], call.body))
+            return 204
 
         calls, key, value = [], b"\xff\n" * 512, os.urandom(700000)
-        with http.server.HTTPServer(("127.0.0.1", 0), Receiver) as server:
-            threading.Thread(target=server.serve_forever, daemon=True).start()
-            self.send_steps("http", f"http://127.0.0.1:{server.server_port}/", {"payload": "a"}, {"tombstone": True},
+        with Participant(receive) as server:
+            self.send_steps("http", f"{server.url}/", {"payload": "a"}, {"tombstone": True},
                             {"keyBase64": encode(key), "payloadBase64": encode(value), "headers": {"Content-Type": "a/b"}})
-            server.shutdown()
         assert list(dict.fromkeys(calls)) == [
             (b"o", None, "application/json", b'"a"'), (b"o", "true", "application/octet-stream", b""), (key, None, "a/b", value)]
 

@@ -1,13 +1,12 @@
 """Browser tests of waits, bulk actions, overrides, times, messages and steps; browser.py runs them."""
 import contextlib
 import re
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Iterator
 
 from databases import Postgres
 from pages import ENTER, EVIL, begin, sign_dialog, submit_failing_saga
+from participant import Participant
 from processes import free_ports
 from world import World
 
@@ -15,24 +14,11 @@ WHY = {"by": "ann", "reason": "a test"}
 UNTRANSLATED = r"\b(wait|tx|many|override|ordering|step|need|filter|act|cause|op|why)\.[a-zA-Z]|\{n"
 
 
-class Gateway(BaseHTTPRequestHandler):
-    """Its refunds are down."""
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["Content-Length"]))
-        self.send_response(503 if self.path == "/refunds" else 200)
-        self.end_headers()
-
-    def log_message(self, *_: Any) -> None:
-        pass
-
-
 @contextlib.contextmanager
 def run_gateway() -> Iterator[str]:
-    with ThreadingHTTPServer(("127.0.0.1", 0), Gateway) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
+    """Its refunds are down."""
+    with Participant(lambda call: 503 if call.path == "/refunds" else 200) as gateway:
+        yield gateway.url
 
 
 def use_each_language(w: World, page: str, screenshot: str) -> Iterator[bool]:

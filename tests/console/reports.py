@@ -4,12 +4,12 @@ import json
 import re
 import subprocess
 import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Iterator
 
 from databases import Postgres
 from operations import await_applied, use_each_language
 from pages import ENTER, SHOP, begin, download_export, sign_dialog, submit_failing_saga
+from participant import Call, Participant
 from processes import PATIENCE_S
 from world import World
 
@@ -24,29 +24,18 @@ def run_service() -> Iterator[tuple[str, list[str]]]:
     paths: list[str] = []
     ended = threading.Event()
 
-    class Service(BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            self.rfile.read(int(self.headers["Content-Length"] or 0))
-            paths.append(self.path)
-            if self.path == "/hang":
-                ended.wait(10 * PATIENCE_S)
-                return
-            self.send_response(int(self.path[2:]) if self.path[2:].isdigit() else 200)
-            self.end_headers()
-            self.wfile.write(b'{"step":"done"}')
+    def take_call(call: Call) -> tuple[int, bytes] | None:
+        paths.append(call.path)
+        if call.path == "/hang":
+            ended.wait(10 * PATIENCE_S)
+            return None
+        return int(call.path[2:]) if call.path[2:].isdigit() else 200, b'{"step":"done"}'
 
-        do_GET = do_POST
-
-        def log_message(self, *_: Any) -> None:
-            pass
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Service) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with Participant(take_call) as server:
         try:
-            yield f"http://127.0.0.1:{server.server_port}", paths
+            yield server.url, paths
         finally:
             ended.set()
-            server.shutdown()
 
 
 @contextlib.contextmanager

@@ -9,12 +9,12 @@ import re
 import subprocess
 import sys
 import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "lib"))
 from nodes import Cluster  # noqa: E402
+from participant import Call, Participant  # noqa: E402
 from processes import PATIENCE_S, until  # noqa: E402
 
 PAGE = (Path(sys.argv[1]) / "docs/how-to/wait-for-a-webhook.md").read_text(encoding="utf-8")
@@ -23,18 +23,12 @@ CALLS: dict[str, dict[str, Any]] = collections.defaultdict(dict)  # the first bo
 RESERVES_EARLY = threading.Event()
 
 
-class Shop(BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        body, xid = self.rfile.read(int(self.headers["Content-Length"] or 0)), self.headers["Assent-Xid"]
-        is_ready = xid != "early" or RESERVES_EARLY.is_set()
-        if is_ready:
-            CALLS[xid].setdefault(self.path, json.loads(body or "null"))
-        self.send_response(200 if is_ready else 425)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, *_: Any) -> None:
-        pass
+def take_call(call: Call) -> int:
+    xid = call.headers["Assent-Xid"]
+    if xid == "early" and not RESERVES_EARLY.is_set():
+        return 425
+    CALLS[xid].setdefault(call.path, json.loads(call.body or "null"))
+    return 200
 
 
 class Reader:
@@ -96,11 +90,9 @@ def run_orders(cluster: Cluster, reader: Reader) -> None:
 
 
 def main() -> None:
-    with ThreadingHTTPServer(("127.0.0.1", 0), Shop) as shop, Cluster(sys.argv[2], 3) as cluster:
-        threading.Thread(target=shop.serve_forever, daemon=True).start()
+    with Participant(take_call) as shop, Cluster(sys.argv[2], 3) as cluster:
         until(lambda: cluster.nodes[0].read_view().get("featureLevel", 0) >= 30, "the feature level rises")
-        run_orders(cluster, Reader(cluster, f"http://127.0.0.1:{shop.server_port}"))
-        shop.shutdown()
+        run_orders(cluster, Reader(cluster, shop.url))
 
 
 if __name__ == "__main__":

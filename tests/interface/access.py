@@ -6,40 +6,28 @@ import contextlib
 import hashlib
 import hmac
 import http.client
-import http.server
 import json
 import re
 import sys
-import threading
 import types
 import urllib.parse
 
-from node import PATIENCE_S, Cluster, free_ports, until
+from node import PATIENCE_S, Cluster, Participant, free_ports, until
 from protocols import ADMIN, JWT_SECRET, Http, Native, Node, jwt
 from steps import SIGNED
 
 SECRET = "4111111111111111"
 KEYS = {name: name * 16 for name in ("payroll", "all", "old")}
 QUERY_TXN, COMMAND_RESOURCE_PUT, COMMAND_SEQUENCE_NEXT = 49, 79, 7
+CALLS = {}
 
 
-class Participant(http.server.BaseHTTPRequestHandler):
+def take_call(call):
     """Quotes the secret in every response.  /fail and /refuse do not succeed, and /redirect leads to `to`."""
-    calls = {}
-
-    def do_POST(self):
-        url = urllib.parse.urlsplit(self.path)
-        self.calls[self.headers["Assent-Xid"]] = self.path, self.headers, self.rfile.read(int(self.headers["Content-Length"]))
-        body = json.dumps({"card": SECRET}).encode()
-        self.send_response({"/fail": 500, "/refuse": 409, "/redirect": 307}.get(url.path, 200))
-        for target in urllib.parse.parse_qs(url.query).get("to", []):
-            self.send_header("Location", target)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, format, *args):
-        pass
+    url = urllib.parse.urlsplit(call.path)
+    CALLS[call.headers["Assent-Xid"]] = call.path, call.headers, call.body
+    return ({"/fail": 500, "/refuse": 409, "/redirect": 307}.get(url.path, 200), json.dumps({"card": SECRET}).encode(),
+            {"Location": target for target in urllib.parse.parse_qs(url.query).get("to", [])})
 
 
 def ask(w, role, ns, method, path, body=None):
@@ -171,7 +159,7 @@ def test_unassigned_resources_stay_shared_and_are_listed(w):
 def find_signer(w, ns, path):
     xid = f"signed-{ns}-{path}"
     w.node.must("POST", "/transaction/message", {"xid": xid, "steps": [{"actionUrl": f"{w.url}/{path}"}]}, ns)
-    target, headers, body = until(lambda: Participant.calls.get(xid), "the participant is called")
+    target, headers, body = until(lambda: CALLS.get(xid), "the participant is called")
     if "Assent-Signature" not in headers:
         return None
     parts = dict(part.split("=") for part in headers["Assent-Signature"].split(","))
@@ -355,9 +343,7 @@ def test_a_call_does_not_reach_its_own_cluster(w):
 
 
 def main():
-    participant = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    threading.Thread(target=participant.serve_forever, daemon=True).start()
-    url = f"http://127.0.0.1:{participant.server_port}"
+    url = Participant(take_call).url
     rules = [f"payroll@{url}/own=payroll", f"*@{url}/both=all", f"payroll@{url}/both=payroll", f"{url}/old=old",
              f"@{url}/default=all"]
     cluster = Cluster(sys.argv[1], listeners=["dtm-grpc", "seata"], secure=True,

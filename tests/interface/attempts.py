@@ -9,18 +9,16 @@ test."""
 import base64
 import hashlib
 import hmac
-import http.server
 import json
 import os
 import socket
 import ssl
 import subprocess
 import sys
-import threading
 import time
 
 from client import Mismatch
-from node import PATIENCE_S, Cluster, once, until
+from node import PATIENCE_S, Cluster, Participant, once, until
 
 ADMIN = "the token of the first admin"
 SECRET = "a secret that the login server shares with the nodes"
@@ -44,30 +42,6 @@ def signed(claims=None, header=None, secret=SECRET):
     claims = {"iss": "login", "sub": "ann", "aud": "assent", "exp": time.time() + 600, "assent": ["admin"], **(claims or {})}
     text = ".".join(encode(json.dumps(part).encode()) for part in (header or {"alg": "HS256"}, claims))
     return text + "." + encode(hmac.new(secret.encode(), text.encode(), hashlib.sha256).digest() if secret else b"")
-
-
-class Receiver(http.server.BaseHTTPRequestHandler):
-    """Sends whoever calls on to `onward`; without it, nobody should have called."""
-    onward = None
-    called: list[str] = []
-
-    def do_POST(self):
-        self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        self.called.append(self.path)
-        self.send_response(307 if self.onward else 200)
-        if self.onward:
-            self.send_header("Location", self.onward)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, format, *args):
-        pass
-
-
-def serve(host, handler):
-    server = http.server.ThreadingHTTPServer((host, 0), handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return f"http://{host}:{server.server_port}/pay"
 
 
 class Node:
@@ -227,19 +201,14 @@ def repetitions(node):
 
 def redirects(node):
     """A participant sends the node on to a network that is denied: nobody is called there."""
-    class Forbidden(Receiver):
-        called: list[str] = []
-
-    class Onward(Receiver):
-        called: list[str] = []
-        onward = serve(FORBIDDEN, Forbidden)
-
-    url = serve("127.0.0.1", Onward)
+    called, forbidden = [], []
+    onward = Participant(lambda call: forbidden.append(call.path) or 200, FORBIDDEN).url + "/pay"
+    url = Participant(lambda call: called.append(call.path) or (307, b"", {"Location": onward})).url + "/pay"
     error = lambda: node.must("GET", "/transaction/onward")["branches"][0].get("lastError") or ""
     node.must("POST", "/transaction/saga", {"xid": "onward", "steps": [{"actionUrl": url, "compensateUrl": url}]})
     until(lambda: "call-deny" in error(), "the branch says why it is not called")
-    if Forbidden.called or not Onward.called:
-        raise Mismatch(f"called: {Onward.called}, and behind the redirect: {Forbidden.called}")
+    if forbidden or not called:
+        raise Mismatch(f"called: {called}, and behind the redirect: {forbidden}")
     node.must("POST", "/transaction/onward/force", {"by": "ann", "reason": "the test is over"})
 
 

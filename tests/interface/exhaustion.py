@@ -6,13 +6,11 @@ It writes more than a gigabyte, so CI does not run it.
 import base64
 import concurrent.futures
 import contextlib
-import http.server
 import itertools
 import random
 import socket
 import string
 import sys
-import threading
 
 from node import Cluster, Participant, until
 from protocols import ADMIN, JWT_SECRET, Http, Node, jwt
@@ -40,16 +38,14 @@ def flood(node, most, send):
 
 def check_healthy_tenant(cluster):
     """Each saga needs a new business type, row of statistics and participant."""
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with Participant() as server:
         name = f"type-{next(NUMBERS)}"
-        steps = [{"actionUrl": f"http://127.0.0.1:{server.server_port}/{step}"} for step in ("pay", "ship")]
+        steps = [{"actionUrl": f"{server.url}/{step}"} for step in ("pay", "ship")]
         cluster.call("PUT", f"/business/{name}", {"mode": "SAGA", "steps": steps}, "shop")
         for _ in range(20):
             saga = cluster.call("POST", "/transaction/saga?waitMs=20000", {"businessType": name, "businessData": {}}, "shop")
             assert saga["status"] == "COMMITTED", saga
         assert f'"{name}"' in cluster.send("GET", "/api/v1/statistics", None, "shop")[1]
-        server.shutdown()
 
 
 def exhaust_streams(cluster, node, held):

@@ -1,17 +1,16 @@
 """What tests need to start a node of their own on loopback, and to read what it says."""
 import contextlib
-import http.server
 import json
 import os
 import socket
 import sys
-import threading
 import urllib.request
 
 from client import Mismatch
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from nodes import Cluster  # noqa: E402
+from participant import Participant  # noqa: E402
 from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 __all__ = ["PATIENCE_S", "Cluster", "fetch", "free_ports", "once", "one_node", "until"]
@@ -30,29 +29,13 @@ def fetch(url):
         return json.load(reply, object_pairs_hook=once)
 
 
-class Participant(http.server.BaseHTTPRequestHandler):
-    """Says yes to every call, and to /later that it will say so later."""
-
-    def answer(self):
-        self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        self.send_response(202 if self.path == "/later" else 200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    do_GET = do_POST = answer
-
-    def log_message(self, format, *args):
-        pass
-
-
 @contextlib.contextmanager
 def one_node(build):
     """A node that lets everybody in: its address, the URL of a participant, and an address where no node ever runs.
     When something fails, the end of its log is shown."""
-    participant = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    threading.Thread(target=participant.serve_forever, daemon=True).start()
+    participant = Participant(lambda call: 202 if call.path == "/later" else 200)
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))  # and nobody listens
         spare = f"127.0.0.1:{other.getsockname()[1]}"
         with Cluster(build, options=["--call-etcd", spare]) as cluster:  # without it some service URLs are refused
-            yield cluster.nodes[0].url, f"http://127.0.0.1:{participant.server_port}/call", spare
+            yield cluster.nodes[0].url, f"{participant.url}/call", spare

@@ -3,33 +3,18 @@
 complete while another one exhausts one resource after the other.
 
     quotas.py BUILD"""
-import http.server
 import itertools
 import json
 import re
 import sys
-import threading
 
-from node import Cluster, until
+from node import Cluster, Participant, until
 from protocols import ADMIN, JWT_SECRET, PROTOCOLS, Http, Node, access_key, jwt
 
 BANK, SHOP = jwt("bank", "admin@"), jwt("shop", "admin@shop")  # Seata's clients have only the default namespace
 STREAMS = 4
 NUMBERS = itertools.count()
-
-
-class Participant(http.server.BaseHTTPRequestHandler):
-    calls = []
-
-    def do_POST(self):
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.calls.append(self.path)
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
+CALLS = []
 
 
 def expect(text, part):
@@ -97,7 +82,7 @@ def check_failover(cluster, node, url):
     assert json.loads(Http(node, BANK).ask("GET", "/api/v1/pauses")[1])["data"]["pauses"] == []
     cluster.kill_leader()
     await_commit(cluster, submit(cluster, url, "other"), "other")
-    assert not [path for path in Participant.calls if "paused" in path or "refund" in path]
+    assert not [path for path in CALLS if "paused" in path or "refund" in path]
     listing = ctl("pause", "list")
     assert re.search(r"maintenance +\d+[sm]$", listing, re.MULTILINE) and max(map(len, listing.splitlines())) <= 80
     listing = ctl("quota", "list")
@@ -117,8 +102,7 @@ def check_failover(cluster, node, url):
 
 
 def main():
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    server = Participant(lambda call: CALLS.append(call.path) or 200)
     cluster = Cluster(sys.argv[1], size=3, listeners=["dtm-grpc", "seata"], secure=True, options=[
         "--event-streams", STREAMS, "--jwt-secret-file", "secret", "--seata-login-file", "logins"])
     cluster.token = ADMIN
@@ -127,7 +111,7 @@ def main():
     with cluster:
         leader = cluster.find_leader()
         for check in check_quotas, check_streams, check_failover:
-            check(cluster, Node(leader), f"http://127.0.0.1:{server.server_port}")
+            check(cluster, Node(leader), server.url)
 
 
 if __name__ == "__main__":

@@ -4,39 +4,31 @@
     steps.py BUILD"""
 import hashlib
 import hmac
-import http.server
 import json
 import subprocess
 import sys
 import tempfile
-import threading
 
-from node import Cluster, until
+from node import Cluster, Participant, until
 
 KEY = "5e" * 32
 SIGNED = ["Assent-Xid", "Assent-Namespace", "Assent-Encoding", "Assent-Branch", "Assent-Op", "Assent-Token",
           "Assent-Incarnation"]
 
 
-class Service(http.server.BaseHTTPRequestHandler):
+class Service:
     response = b"<html>Please log in</html>"
     status = 200
     calls = []
 
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        parts = dict(part.split("=", 1) for part in self.headers["Assent-Signature"].split(","))
-        lines = [parts["t"], "POST", self.path] + [self.headers.get(name, "") for name in SIGNED]
-        digest = hmac.new(KEY.encode(), "".join(f"{line}\n" for line in lines).encode() + body, hashlib.sha256)
-        status, response = self.status, self.response
-        self.calls.append((self.headers["Assent-Branch"], digest.hexdigest() == parts["v3"], json.loads(body), response))
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(response)))
-        self.end_headers()
-        self.wfile.write(response)
-
-    def log_message(self, *_):
-        pass
+    @classmethod
+    def take_call(cls, call):
+        parts = dict(part.split("=", 1) for part in call.headers["Assent-Signature"].split(","))
+        lines = [parts["t"], "POST", call.path] + [call.headers.get(name, "") for name in SIGNED]
+        digest = hmac.new(KEY.encode(), "".join(f"{line}\n" for line in lines).encode() + call.body, hashlib.sha256)
+        status, response = cls.status, cls.response
+        cls.calls.append((call.headers["Assent-Branch"], digest.hexdigest() == parts["v3"], json.loads(call.body), response))
+        return status, response
 
 
 def check_callbacks(cluster, url):
@@ -75,12 +67,11 @@ def check_queries(cluster, url):
 
 
 def main(build):
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Service) as server, tempfile.TemporaryDirectory() as folder:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with Participant(Service.take_call) as server, tempfile.TemporaryDirectory() as folder:
         subprocess.run([f"{build}/client/ctl/assentctl", "key", "new", f"{folder}/keys"], check=True, stdout=subprocess.DEVNULL)
         with Cluster(build, options=["--seal-key-file", f"{folder}/keys"]) as cluster:
-            check_callbacks(cluster, f"http://127.0.0.1:{server.server_port}/assent/steps/reserve")
-            check_queries(cluster, f"http://127.0.0.1:{server.server_port}/assent/steps/assent-caller")
+            check_callbacks(cluster, f"{server.url}/assent/steps/reserve")
+            check_queries(cluster, f"{server.url}/assent/steps/assent-caller")
             for path in cluster.folder.rglob("*"):
                 assert not path.is_file() or KEY.encode() not in path.read_bytes(), f"{path} holds the key"
 

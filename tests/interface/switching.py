@@ -3,49 +3,39 @@
 
     switching.py BUILD"""
 import base64
-import http.server
 import json
 import sys
-import threading
 import urllib.parse
 import urllib.request
 
-from node import PATIENCE_S, Cluster, free_ports, until
+from node import PATIENCE_S, Cluster, Participant, until
 
 SECRET = "s3cret"
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
+class Server(Participant):
     """A participant, the receiver of alerts and spans, and the two lists of DTM."""
 
-    def reply(self, status, value):
-        body = json.dumps(value).encode()
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+    def __init__(self):
+        self.received = []
+        super().__init__(self.take_call)
 
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
-        path = urllib.parse.urlsplit(self.path).path
-        self.server.received.append((path, self.path, self.headers.get("Authorization"), body))
-        self.reply(409 if path == "/fail" else 200, {})
+    def take_call(self, call):
+        url = urllib.parse.urlsplit(call.path)
+        if call.method == "GET":
+            return 200, json.dumps(self.read_list(url.path, dict(urllib.parse.parse_qsl(url.query)))).encode()
+        self.received.append((url.path, call.path, call.headers.get("Authorization"), call.body.decode()))
+        return 409 if url.path == "/fail" else 200, b"{}"
 
-    def do_GET(self):
-        url = urllib.parse.urlsplit(self.path)
-        query = dict(urllib.parse.parse_qsl(url.query))
-        if url.path == "/api/dtmsvr/queryKV":
-            self.reply(200, {"kv": [{"k": k, "v": json.dumps(v)} for k, v in self.server.topics.items()]})
-        elif url.path == "/api/dtmsvr/all":
-            start = int(query.get("position", "a&0")[2:])
-            end = start + int(query["limit"])
-            self.reply(200, {"transactions": self.server.transactions[start:end],
-                             "next_position": f"a&{end}" if end <= len(self.server.transactions) else ""})
-        else:
-            self.reply(200, {})
-
-    def log_message(self, *_):
-        pass
+    def read_list(self, path, query):
+        if path == "/api/dtmsvr/queryKV":
+            return {"kv": [{"k": k, "v": json.dumps(v)} for k, v in self.topics.items()]}
+        if path != "/api/dtmsvr/all":
+            return {}
+        start = int(query.get("position", "a&0")[2:])
+        end = start + int(query["limit"])
+        return {"transactions": self.transactions[start:end],
+                "next_position": f"a&{end}" if end <= len(self.transactions) else ""}
 
 
 def call_dtm(cluster, path, body=None):
@@ -149,10 +139,8 @@ def unresolvable_urls_are_refused(cluster):
 
 
 def main():
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", free_ports(1)[0]), Handler)
-    server.received = []
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    address = f"127.0.0.1:{server.server_port}"
+    server = Server()
+    address = server.address
     with Cluster(sys.argv[1], options=["--alert-url", f"http://{address}/alerts", "--alert-after", "1",
                                        "--spans-url", f"http://{address}/spans", "--log-level", "debug"]) as cluster:
         credentials_are_masked(cluster, server, address)

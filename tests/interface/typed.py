@@ -2,7 +2,6 @@
 """Input as people type and save it, through assentctl and HTTP, at a local cluster of three nodes with TLS.
 
     typed.py BUILD"""
-import http.server
 import json
 import os
 import shutil
@@ -10,7 +9,6 @@ import ssl
 import subprocess
 import sys
 import tempfile
-import threading
 import urllib.error
 import urllib.request
 
@@ -56,10 +54,7 @@ def start_participant():
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile="c/certs/ca.pem")
     context.load_cert_chain("c/certs/node-1.pem", "c/certs/node-1-key.pem")
     context.verify_mode = ssl.CERT_REQUIRED
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return f"https://127.0.0.1:{server.server_port}/call"
+    return f"{Participant(tls=context).url}/call"
 
 
 def shown_types_can_be_put(url):

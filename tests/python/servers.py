@@ -1,9 +1,7 @@
 """Servers of the tests' own, on loopback: databases, a secured cluster, a participant and a proxy that loses traffic."""
 import contextlib
-import http.server
 import os
 import sqlite3
-import threading
 from pathlib import Path
 
 import aiomysql
@@ -12,6 +10,7 @@ import httpx
 import nodes
 import psycopg
 import pymysql
+from participant import Participant
 from processes import until
 
 import assent
@@ -142,30 +141,8 @@ class Cluster(nodes.Cluster):
 @contextlib.contextmanager
 def serve(respond):
     """`respond` gets an assent.Request and returns status, body and optional headers, or None to close the connection."""
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            response = respond(assent.Request(self.command, self.path, self.headers, body))
-            if response is not None:
-                with contextlib.suppress(ConnectionError):
-                    self.send_response(response[0])
-                    self.send_header("Content-Length", str(len(response[1])))
-                    for name, value in dict(*response[2:]).items():
-                        self.send_header(name, value)
-                    self.end_headers()
-                    self.wfile.write(response[1])
-
-        do_GET = do_PUT = do_POST
-
-        def log_message(self, *arguments):
-            pass
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
+    with Participant(lambda call: respond(assent.Request(*call))) as server:
+        yield server.url
 
 
 class Proxy:

@@ -1,9 +1,13 @@
 """A model of Nacos's HTTP API for instances, written from its manual.  Unlike Nacos it never expires an instance."""
-import http.server
 import json
+import os
+import sys
 import threading
 import time
 import urllib.parse
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from participant import Participant  # noqa: E402
 
 ROUTES = {
     1: {("POST", "/v1/auth/users/login"): "login", ("POST", "/v1/ns/instance"): "register",
@@ -20,29 +24,15 @@ class Nacos:
         self.instances = {}  # (namespace, group, service, cluster, address): metadata
         self.lists = 0
         self.lock = threading.Lock()
-        nacos = self
+        self.server = Participant(self.take_call)
+        self.address = self.server.address
 
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_GET(self):
-                url = urllib.parse.urlsplit(self.path)
-                body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
-                form = dict(urllib.parse.parse_qsl(f"{url.query}&{body}"))
-                with nacos.lock:
-                    status, answer = nacos.answer(self.command, url.path, form)
-                data = (answer if isinstance(answer, str) else json.dumps(answer)).encode()
-                self.send_response(status)
-                self.send_header("Content-Length", str(len(data)))
-                self.end_headers()
-                self.wfile.write(data)
-
-            do_POST = do_PUT = do_DELETE = do_GET
-
-            def log_message(self, *_):
-                pass
-
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.address = f"127.0.0.1:{self.server.server_port}"
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+    def take_call(self, call):
+        url = urllib.parse.urlsplit(call.path)
+        form = dict(urllib.parse.parse_qsl(f"{url.query}&{call.body.decode()}"))
+        with self.lock:
+            status, answer = self.answer(call.method, url.path, form)
+        return status, (answer if isinstance(answer, str) else json.dumps(answer)).encode()
 
     def answer(self, method, path, form):
         action = ROUTES[self.api].get((method, path.removeprefix("/nacos"))) if path.startswith("/nacos/") else None
@@ -89,5 +79,4 @@ class Nacos:
             self.token += "+/next="
 
     def close(self):
-        self.server.shutdown()
-        self.server.server_close()
+        self.server.close()

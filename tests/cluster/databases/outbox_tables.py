@@ -3,7 +3,6 @@
 
     outbox_tables.py BUILD postgresql|mariadb|mysql [CHECK...]"""
 import contextlib
-import http.server
 import json
 import os
 import struct
@@ -18,34 +17,23 @@ from typing import Any
 sys.path.append(str(Path(__file__).resolve().parents[2] / "lib"))
 from databases import MySql, Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from participant import Call, Participant  # noqa: E402
 from processes import until  # noqa: E402
 
 
-class Receiver(http.server.ThreadingHTTPServer):
+class Receiver(Participant):
     """Records the calls that it accepts.  Paths in `down` fail."""
-    request_queue_size = 256
 
     def __init__(self) -> None:
         self.calls: list[tuple[str, Any, bytes]] = []
         self.down: set[str] = set()
-        receiver = self
+        super().__init__(self.take_call)
 
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_POST(self) -> None:
-                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                status = 500 if self.path in receiver.down else 202 if self.path == "/later" else 200
-                if status == 200:
-                    receiver.calls.append((self.path, self.headers, body))
-                self.send_response(status)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
-
-            def log_message(self, *arguments: Any) -> None:
-                pass
-
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
-        threading.Thread(target=self.serve_forever, daemon=True).start()
+    def take_call(self, call: Call) -> int:
+        status = 500 if call.path in self.down else 202 if call.path == "/later" else 200
+        if status == 200:
+            self.calls.append((call.path, call.headers, call.body))
+        return status
 
     def list_bodies(self, path: str) -> list[str]:
         """Of the first delivery of each message."""

@@ -11,13 +11,12 @@ import struct
 import subprocess
 import sys
 import termios
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Callable
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from databases import Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from participant import Call, Participant  # noqa: E402
 from processes import PATIENCE_S, until  # noqa: E402
 
 WHY = {"by": "ann", "reason": "a test"}
@@ -32,26 +31,12 @@ RESPONSES: dict[str, dict[str, int]] = collections.defaultdict(dict)  # the stat
 NUMBERS = itertools.count()
 
 
-class Server(ThreadingHTTPServer):
-    request_queue_size = 1024
-
-
-class Participant(BaseHTTPRequestHandler):
+def take_call(call: Call) -> tuple[int, bytes]:
     """Serves /CASE/BRANCH/OP.  It never answers a query or a callback, so that those decide nothing."""
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["Content-Length"] or 0))
-        _, case, path = self.path.split("?")[0].split("/", 2)
-        status = 500 if path == "whole" else RESPONSES[case].get(path, 200)
-        CALLS[case].append(path)
-        self.send_response(status)
-        self.end_headers()
-        self.wfile.write(b'{"step":"done"}' if status == 200 else SECRET.encode())
-
-    do_GET = do_POST
-
-    def log_message(self, *_: Any) -> None:
-        pass
+    _, case, path = call.path.split("?")[0].split("/", 2)
+    status = 500 if path == "whole" else RESPONSES[case].get(path, 200)
+    CALLS[case].append(path)
+    return status, b'{"step":"done"}' if status == 200 else SECRET.encode()
 
 
 class Case:
@@ -333,9 +318,7 @@ def a_login_sees_only_its_part(build_folder: str, url: str) -> None:
 
 
 def main() -> None:
-    server = Server(("127.0.0.1", 0), Participant)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    url = f"http://127.0.0.1:{server.server_port}"
+    url = Participant(take_call).url
     with Cluster(sys.argv[1], options=PATIENT) as cluster:
         assentctl_shows_the_report(cluster, url)
         each_preview_lists_the_calls_that_follow(cluster, url)

@@ -6,12 +6,12 @@ import json
 import os
 import sys
 import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from databases import Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from participant import Call, Participant  # noqa: E402
 from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 WHY = {"by": "ann", "reason": "a test"}
@@ -20,20 +20,12 @@ RELEASED = threading.Event()
 TOKENS: dict[str, list[int]] = collections.defaultdict(list)  # of the calls, by xid
 
 
-class Participant(BaseHTTPRequestHandler):
+def take_call(call: Call) -> int:
     """/s503 responds with that status, and /hang not before the test ends."""
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["Content-Length"] or 0))
-        TOKENS[self.headers["Assent-Xid"]].append(int(self.headers["Assent-Token"]))
-        if self.path == "/hang":
-            RELEASED.wait(PATIENCE_S)
-        self.send_response(int(self.path[2:]) if self.path[2:].isdigit() else 200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, *_: Any) -> None:
-        pass
+    TOKENS[call.headers["Assent-Xid"]].append(int(call.headers["Assent-Token"]))
+    if call.path == "/hang":
+        RELEASED.wait(PATIENCE_S)
+    return int(call.path[2:]) if call.path[2:].isdigit() else 200
 
 
 def post(cluster: Cluster, path: str, body: dict[str, Any], namespace: str = "shop") -> Any:
@@ -174,9 +166,7 @@ def one_namespace_leaves_connections_to_another(cluster: Cluster, pg: Postgres) 
 
 
 def main() -> None:
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    url = f"http://127.0.0.1:{server.server_port}"
+    url = Participant(take_call).url
     options = ["--branch-breaker-failures", "1", "--branch-breaker-open-ms", "600000", "--election-ms", "3000"]
     with Postgres() as pg, Cluster(sys.argv[1], 3, options, secure=True) as cluster:
         until(lambda: cluster.nodes[0].read_view().get("featureLevel", 0) >= 16, "the feature level rises")

@@ -4,7 +4,6 @@
 
 Everything runs twice: on a node without a key file, and on one that encrypts what it stores."""
 import base64
-import http.server
 import json
 import os
 import subprocess
@@ -14,43 +13,29 @@ import unittest.mock
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from nodes import Cluster  # noqa: E402
+from participant import Participant  # noqa: E402
 from processes import PATIENCE_S, until  # noqa: E402
 
 SECRET = "pay-4711-支付"
 PAYMENT = {"paymentId": SECRET, "n": 12345678901234567890}
 TRACE = "库存不足\n" + "\tat shop.Stock.take(库存.java:17)\n" * 200
 LIMIT = 64 * 1024
+SCRIPT = {"/ok": (200, b""), "/no": (409, b"no"), "/later": (202, b'{"ticket":1}'),
+          "/pay": (200, json.dumps(PAYMENT, ensure_ascii=False, indent=1).encode()), "/trace": (409, TRACE.encode())}
+CALLS: dict[tuple[str, ...], bytes] = {}
+RELEASE = threading.Event()
 
 
-class Participant(http.server.BaseHTTPRequestHandler):
-    """Responds to a path as `script` says, and records the bodies by xid, branch and operation."""
-    script = {"/ok": (200, b""), "/no": (409, b"no"), "/later": (202, b'{"ticket":1}'),
-              "/pay": (200, json.dumps(PAYMENT, ensure_ascii=False, indent=1).encode()),
-              "/trace": (409, TRACE.encode())}
-    calls: dict[tuple[str, ...], bytes] = {}
-    release = threading.Event()
-
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.calls[tuple(self.headers["Assent-" + name] for name in ("Xid", "Branch", "Op"))] = body
-        path = self.path.split("?")[0]
-        if path == "/lost":
-            return
-        if path == "/slow":
-            self.release.wait(PATIENCE_S)
-            path = "/pay"
-        status, text = self.script[path]
-        self.send_response(status)
-        if path.endswith(".json"):
-            self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
-
-    do_GET = do_POST
-
-    def log_message(self, format, *args):
-        pass
+def take_call(call):
+    """Responds to a path as SCRIPT says, and records the bodies by xid, branch and operation."""
+    CALLS[tuple(call.headers["Assent-" + name] for name in ("Xid", "Branch", "Op"))] = call.body
+    path = call.path.split("?")[0]
+    if path == "/lost":
+        return None
+    if path == "/slow":
+        RELEASE.wait(PATIENCE_S)
+        path = "/pay"
+    return *SCRIPT[path], {"Content-Type": "application/json"} if path.endswith(".json") else {}
 
 
 class World(Cluster):
@@ -96,7 +81,7 @@ class World(Cluster):
 
 
 def got(xid, branch, op):
-    return json.loads(Participant.calls[xid, branch, op])
+    return json.loads(CALLS[xid, branch, op])
 
 
 def equal(have, want):
@@ -109,9 +94,9 @@ def a_saga_passes_a_result_on(w):
     w.saga("saga", *steps, namespace="shop")
     equal(w.wait("saga", "ROLLED_BACK", "shop")["results"], {"charge": PAYMENT})
     equal(w.saga("saga", *steps, namespace="shop")["results"], {"charge": PAYMENT})
-    equal(Participant.calls["saga", "charge", "action"], b'{"result":1}')
-    equal(Participant.calls["saga", "plain", "action"], b"[1]")
-    equal(Participant.calls["saga", "plain", "compensate"], b"[1]")
+    equal(CALLS["saga", "charge", "action"], b'{"result":1}')
+    equal(CALLS["saga", "plain", "action"], b"[1]")
+    equal(CALLS["saga", "plain", "compensate"], b"[1]")
     equal(got("saga", "ship", "action"), {"payload": None, "results": {"charge": PAYMENT}})
     equal(got("saga", "charge", "compensate"), {"payload": {"result": 1}, "resultKind": "JSON", "result": PAYMENT})
 
@@ -126,7 +111,7 @@ def every_kind_of_response_has_a_form(w):
             "largest": (b'"' + b"x" * (LIMIT - 2) + b'"', "JSON", "x" * (LIMIT - 2)),
             "large": (b'"' + b"x" * (LIMIT - 1) + b'"', "TOO_LARGE", None),
             "huge": (b"x" * (1 << 19), "TOO_LARGE", None)}
-    Participant.script.update({"/" + name: (200, row[0]) for name, row in rows.items()})
+    SCRIPT.update({"/" + name: (200, row[0]) for name, row in rows.items()})
     stored = {name: value for name, (_, kind, value) in rows.items() if kind != "TOO_LARGE"}
     w.saga("kinds", *(w.step(name, "/" + name, keepResult=True) for name in rows),
            w.step("last", "/no", useResults=list(stored)))
@@ -140,14 +125,14 @@ def every_kind_of_response_has_a_form(w):
 
 
 def a_compensation_gets_a_late_response_and_is_told_of_a_lost_one(w):
-    Participant.release.clear()
+    RELEASE.clear()
     for xid in ("lost", "slow"):
         w.saga(xid, w.step("charge", "/" + xid, keepResult=True, timeoutMs=PATIENCE_S * 1000))
-        until(lambda: (xid, "charge", "action") in Participant.calls, "the action is called")
+        until(lambda: (xid, "charge", "action") in CALLS, "the action is called")
         w.api("POST", "/transaction/rollback", {"xid": xid})
     w.wait("lost", "ROLLED_BACK")
     equal(got("lost", "charge", "compensate"), {"payload": None, "resultKind": "UNKNOWN", "result": None})
-    Participant.release.set()
+    RELEASE.set()
     w.wait("slow", "ROLLED_BACK")
     equal(got("slow", "charge", "compensate")["result"], PAYMENT)
 
@@ -186,18 +171,18 @@ def an_unreadable_response_is_not_a_success(w):
             "cut": ((refusal % "").encode()[:-6], "not one complete JSON object"),
             "endless": (b'{"result":"FAILURE","trace":"' + b"x" * (1 << 20) + b'"}', "too large to find its outcome")}
     for xid, (body, error) in rows.items():
-        Participant.script["/" + xid] = 200, body
+        SCRIPT["/" + xid] = 200, body
         w.saga(xid, w.step("debit", "/" + xid), w.step("ship", "/ok"), retryBaseMs=600000)
         if error:
             assert error in until(lambda: w.api("GET", "/transaction/" + xid)["lastError"], "the call fails"), xid
             w.api("POST", "/transaction/rollback", {"xid": xid})
         w.wait(xid, "ROLLED_BACK")
-        assert (xid, "ship", "action") not in Participant.calls, xid
+        assert (xid, "ship", "action") not in CALLS, xid
 
 
 def json_rpc_has_results_and_errors(w):
     for path, member in ("/rpc", {"result": PAYMENT}), ("/rpc-no", {"error": {"code": -32901, "message": "库存不足"}}):
-        Participant.script[path] = 200, json.dumps({"jsonrpc": "2.0", "id": "1", **member}, ensure_ascii=False).encode()
+        SCRIPT[path] = 200, json.dumps({"jsonrpc": "2.0", "id": "1", **member}, ensure_ascii=False).encode()
     w.saga("rpc", w.step("charge", "/rpc?method=Pay", keepResult=True),
            w.step("ship", "/rpc-no?method=Ship", useResults=["charge"], payload={"n": 1}), protocol="json-rpc")
     status = w.wait("rpc", "ROLLED_BACK")
@@ -208,7 +193,7 @@ def json_rpc_has_results_and_errors(w):
 
 
 def a_stack_trace_stays_text(w):
-    Participant.script["/evil"] = 409, "坏\x1b[2J\u202e\x00\r\nevent=forged ".encode() + b"\xff\xc0 end"
+    SCRIPT["/evil"] = 409, "坏\x1b[2J\u202e\x00\r\nevent=forged ".encode() + b"\xff\xc0 end"
     for xid in ("trace", "evil"):
         w.saga(xid, w.step("take", "/" + xid))
         w.wait(xid, "ROLLED_BACK")
@@ -223,7 +208,7 @@ def a_stack_trace_stays_text(w):
 
 def dtm_callers_get_the_reason_as_dtm_gives_it(w):
     body = "库存不足" * 300
-    Participant.script["/dtm"] = 409, (body + " FAILURE").encode()
+    SCRIPT["/dtm"] = 409, (body + " FAILURE").encode()
     url = f"{w.url}/dtm?pad={'x' * 200}"
     saga = {"gid": "dtm", "trans_type": "saga", "wait_result": True, "payloads": ["{}"], "request_timeout": PATIENCE_S,
             "steps": [{"action": url, "compensate": w.url + "/ok"}]}
@@ -279,7 +264,7 @@ def a_replaced_key_gives_no_placeholder_as_a_result(w):
     if not w.sealed:
         return
     count = 8  # the response is large enough for the worker thread
-    Participant.script["/large"] = 200, json.dumps("x" * 40000).encode()
+    SCRIPT["/large"] = 200, json.dumps("x" * 40000).encode()
     w.saga("large", *(w.step(f"s{n}", "/large", keepResult=True) for n in range(count)))
     equal(len(w.wait("large", "COMMITTED")["results"]), count)
     restart(7)
@@ -299,11 +284,10 @@ TESTS = [a_saga_passes_a_result_on, every_kind_of_response_has_a_form,
 
 
 def main():
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    server = Participant(take_call)
     for sealed in (False, True):
-        Participant.calls.clear()
-        with World(sys.argv[1], f"http://127.0.0.1:{server.server_port}", sealed) as w:
+        CALLS.clear()
+        with World(sys.argv[1], server.url, sealed) as w:
             for test in TESTS:
                 test(w)
                 print(f"[ok] {test.__name__}{' (sealed)' if sealed else ''}", flush=True)

@@ -4,36 +4,26 @@
 
 The same requests go to a node without a key file and to one with it: every kind of transaction that carries payloads,
 headers or data, repeated ones, and such that are refused.  Answers and calls to participants must be equal."""
-import http.server
 import os
 import re
 import sys
 import tempfile
-import threading
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from nodes import Cluster  # noqa: E402
+from participant import Participant  # noqa: E402
 
 SECRET = "4711-secret"
 PAYLOAD = {"card": SECRET, "n": [1, 2.50, None, "é\u0001"], "big": 12345678901234567890}
 HEADERS = {"X-Key": SECRET + " key"}
 WAIT = "?waitMs=9000"
+CALLS: list[tuple[str | None, ...]] = []
 
 
-class Participant(http.server.BaseHTTPRequestHandler):
-    calls: list[tuple[str | None, ...]] = []
-
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode("latin1")
-        names = ("Assent-Xid", "Assent-Branch", "Assent-Op", "Content-Type", "X-Key")
-        Participant.calls.append((self.path, body, *(self.headers.get(name) for name in names)))
-        self.send_response(200)
-        self.send_header("Content-Length", "2")
-        self.end_headers()
-        self.wfile.write(b"{}")
-
-    def log_message(self, format, *args):
-        pass
+def take_call(call):
+    names = ("Assent-Xid", "Assent-Branch", "Assent-Op", "Content-Type", "X-Key")
+    CALLS.append((call.path, call.body.decode("latin1"), *(call.headers.get(name) for name in names)))
+    return 200, b"{}"
 
 
 def requests(url):
@@ -78,20 +68,19 @@ def ask(node, method, path, body):
 
 def run(build, url, flags):
     """What a node with these flags answers, whom it calls, and its files that hold the secret."""
-    Participant.calls = []
+    CALLS.clear()
     with Cluster(build, options=flags) as cluster:
         node = cluster.nodes[0]
         answers = [(method, path, *ask(node, method, "/api/v1" + path, body)) for method, path, body in requests(url)]
         node.stop()
         found = [file for file in cluster.folder.rglob("*") if file.is_file() and SECRET.encode() in file.read_bytes()]
-    return answers, sorted(map(str, Participant.calls)), found
+    return answers, sorted(map(str, CALLS)), found
 
 
 def main():
     build = sys.argv[1]
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    url = f"http://127.0.0.1:{server.server_port}/"
+    server = Participant(take_call)
+    url = f"{server.url}/"
     with tempfile.NamedTemporaryFile("w") as keys:
         keys.write(f"1 {1:0128d}\n")
         keys.flush()
