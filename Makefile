@@ -146,7 +146,7 @@ test-slow: build-dev
 	@status=0; $(call run_tests,dev) -L '^slow$$' || status=1; $(call summarize,dev); exit $$status
 
 # The scripts of these targets need the Python packages of the tests.
-WITH_PYTHON := test-brokers figures bench/python bench/outbox bench/broker-sagas broker-sagas faults/outbox
+WITH_PYTHON := test-brokers figures bench/outbox bench/broker-sagas broker-sagas faults/outbox
 $(WITH_PYTHON): python-environment
 $(WITH_PYTHON): private export PATH := $(abspath $(RELEASE))/python/venv/bin:$(PATH)
 
@@ -198,11 +198,9 @@ bench/failover: build
 	@$(call progress,release) failover-probe
 	@tests/bench/failover/run.py $(RELEASE)
 
-bench/python: programs
-	@python3 tests/python/bench.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
-
-bench/java: programs
-	@tests/java/java.py $(RELEASE) build/java bench $(BENCH_SECONDS)
+bench/orders: programs
+	@deploy/setup.sh integration
+	@tests/bench/orders/run.py $(RELEASE) $(OPTIONS) $(addprefix --seconds ,$(BENCH_SECONDS))
 
 bench/outbox: build
 	@deploy/setup.sh integration
@@ -216,8 +214,9 @@ bench/move: build
 	@tests/bench/move.py $(RELEASE)
 
 step-chain: programs
-	@tests/java/java.py $(RELEASE) build/java chain steps
-	@tests/java/java.py $(RELEASE) build/java callers
+	@deploy/setup.sh integration
+	@for database in postgresql mariadb; do \
+		tests/conformance/faults.py $(RELEASE) go java python typescript --database $$database || exit; done
 
 conformance: programs
 	@deploy/setup.sh integration

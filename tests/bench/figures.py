@@ -37,10 +37,7 @@ PARTS = {
     "participants": ["{bench} participants --op http --warmup 3 --runs 1", "{bench} participants --op https --warmup 3 --runs 1",
                      "{bench} participants --op grpc --warmup 3 --runs 1"],
     "databases": ["{bench} databases --duration 3 --runs 1", "tests/java/java.py {build} build/java benchmark 5"],
-    "libraries": ["tests/java/java.py {build} build/java bench 4", "tests/python/environment.sh {build}",
-                  "{build}/python/venv/bin/python tests/python/bench.py {build} --seconds 8"],
-    "orders": ["tests/bench/orders/run.py {build} --seconds {seconds}",
-               "tests/java/java.py {build} build/java orders {seconds}"],
+    "orders": ["tests/bench/orders/run.py {build} --seconds {seconds}"],
     "messages": [*(f"tests/bench/outbox.py {{build}} --seconds 10 --only {name}"
                    for name in ("rates latency", "outage --nodes 1", "backlog --nodes 1")),
                  "tests/bench/kafka.py {build} --duration 3 --warmup 14"],

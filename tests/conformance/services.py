@@ -27,11 +27,19 @@ class Service:
         self.gateway = Proxy(lambda request: send(self.port, request))
         self.uplink = Proxy(world.forward_to_cluster, world.server_tls)
         self.work_url = f"{self.gateway.url}/work"
-        server, is_postgresql = world.server, world.server.resource["kind"] == "postgresql"
+        self.database_port = world.server.port
+        self.create_database()
+
+    def create_database(self):
+        server, is_postgresql = self.world.server, self.world.server.resource["kind"] == "postgresql"
         server.execute(f"create database {self.name}")
         self.execute(f"create table journal (position {'bigserial' if is_postgresql else 'serial'} primary key, "
                      "id varchar(64) not null, event varchar(64) not null)")
-        world.call("PUT", f"/resource/{self.name}", {**server.resource, "database": self.name})
+        self.world.call("PUT", f"/resource/{self.name}", {**server.resource, "database": self.name})
+
+    def describe_database(self):
+        return {"DATABASE_KIND": self.world.server.resource["kind"], "DATABASE_PORT": self.database_port,
+                "DATABASE_NAME": self.name, "DATABASE_USER": self.world.server.user}
 
     def execute(self, sql):
         if self.world.server.resource["kind"] == "postgresql":
@@ -43,8 +51,7 @@ class Service:
         world, scheme = self.world, self.uplink.url.split(":")[0]
         settings = {"ASSENT_ENDPOINTS": f"{scheme}://127.0.0.1:{self.unused_port},{self.uplink.url}",
                     "ASSENT_APPLICATION": self.name, "ASSENT_PROPAGATION_KEY": KEY, "ASSENT_SERVICE_URL": self.gateway.url,
-                    "PORT": self.port, "DATABASE_KIND": world.server.resource["kind"], "DATABASE_PORT": world.server.port,
-                    "DATABASE_NAME": self.name, "DATABASE_USER": world.server.user, "RESOURCE": self.name,
+                    "PORT": self.port, **self.describe_database(), "RESOURCE": self.name,
                     "SERVICES": ",".join(service.gateway.url for service in world.services)}
         if world.cluster.tls:
             settings |= {"ASSENT_TOKEN": world.cluster.token, "ASSENT_CA_FILE": world.cluster.ca,

@@ -4,15 +4,11 @@
     java.py BUILD CACHE install                   builds the libraries if they have changed, as every other part does first
     java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md and the next two pages
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
-    java.py BUILD CACHE chain steps               kills services with steps, and the leader; see chain/steps.py
-    java.py BUILD CACHE callers [CALLER...]       kills shops whose own commit decides; see chain/callers.py
     java.py BUILD CACHE brokers [ORDERS]          follows docs/tutorial/brokers.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix [VERSION...]       runs those of the starter with each Spring Boot version; by default the oldest
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
-    java.py BUILD CACHE bench [SECONDS [PART]]    the costs and rates of steps, and against 0.3; 20 s a load; see bench/bench.py
-    java.py BUILD CACHE orders [SECONDS]          an order with assent, with Seata and without either; 20 s a row; see orders/
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
 import atexit
 import contextlib
@@ -31,15 +27,11 @@ HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
-from bench.bench import install_old_library, run_comparisons  # noqa: E402
 from brokers import Kafka, RabbitMq  # noqa: E402
-from chain.callers import run_callers  # noqa: E402
 from chain.chain import run_chain  # noqa: E402
 from chain.orders import run_orders  # noqa: E402
-from chain.steps import run_step_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
-from orders.orders import HERE as ORDERS, add_loopback_address, fetch_seata, run_orders_benchmark  # noqa: E402
 from processes import free_ports, require  # noqa: E402
 from servers import PASSWORD, Servers  # noqa: E402
 
@@ -85,7 +77,7 @@ def lock_folder(folder):
 def compile_tests(cache, folder, boot=BOOT, project=HERE):
     """Returns the class path of `project` with this Spring Boot.  It has copies of our jars, which a later build may replace."""
     install_library(cache)
-    home = cache / f"{'boot' if project == HERE else project.name}-{boot}"
+    home = cache / f"{'-'.join(project.relative_to(HERE.parent).parts)}-{boot}"
     home.mkdir(exist_ok=True)
     with lock_folder(home):
         entries = build_class_path(home, folder, boot, project).split(":")
@@ -186,22 +178,14 @@ def run_steps(build, cache, folder, classes):
     run_suite(build, cache, folder, classes, HERE / "steps")
 
 
-def start_chain(build, cache, folder, arguments):
+def start_chain(build, cache, folder, _):
     path = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT), HERE / "chain")
     subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)  # while pip still has a network
     isolate_network()
     with Servers(build, folder) as servers:
         servers.start_databases()
-        servers.start_cluster(3 if arguments == ["steps"] else 1)
-        run = run_step_chain if arguments == ["steps"] else run_chain
-        run(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
-
-
-def start_callers(build, cache, folder, callers):
-    path = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT), HERE / "chain")
-    subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
-    isolate_network()
-    run_callers(build, folder, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe, callers)
+        servers.start_cluster(1)
+        run_chain(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
 
 
 def run_matrix(build, cache, _, combinations):
@@ -221,29 +205,6 @@ def run_benchmark(build, cache, folder, arguments):
         servers.start_cluster(3)
         subprocess.run(["java", "-Xmx1g", "-cp", path, "assent.test.Benchmark", *(arguments or ["20"])],
                        check=True, cwd=folder, env=describe(servers))
-
-
-def run_bench(build, cache, folder, arguments):
-    old_jars = install_old_library(SOURCES, cache, folder)
-    path = compile_tests(cache, folder, OLDEST_BOOT, HERE / "bench")  # as when the old library was measured
-    isolate_network()
-    with Servers(build, folder, durable=True) as servers:
-        servers.start_databases()
-        servers.start_cluster(3)
-        run_comparisons(servers, path, old_jars, describe(servers), float(arguments[0]) if arguments else 20,
-                        arguments[1:] or ["costs", "rates", "callers"])
-
-
-def measure_orders(build, cache, folder, arguments):
-    path = compile_tests(cache, folder, OLDEST_BOOT, ORDERS)  # Seata's starter 2.0 predates Spring Boot 4
-    with lock_folder(cache):
-        seata = fetch_seata(cache)
-    isolate_network()
-    add_loopback_address()
-    with Servers(build, folder, durable=True) as servers:
-        servers.start_databases()
-        servers.start_cluster(3)
-        run_orders_benchmark(servers, path, seata, float(arguments[0]) if arguments else 20)
 
 
 def run_block(text, project, environment):
@@ -343,8 +304,7 @@ def run_brokers(build, cache, folder, arguments):
 
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "brokers": run_brokers, "steps": run_steps, "callers": start_callers, "benchmark": run_benchmark, "bench": run_bench,
-             "orders": measure_orders, "install": run_install}
+             "brokers": run_brokers, "steps": run_steps, "benchmark": run_benchmark, "install": run_install}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

@@ -9,7 +9,6 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parents[1] / "java"), str(HERE.parents[1] / "lib")]
 import situations  # noqa: E402
-from bench.bench import install_old_library  # noqa: E402
 from databases import Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from java import SOURCES, lock_folder, use_repository  # noqa: E402
@@ -20,12 +19,21 @@ from services import World  # noqa: E402
 COMMIT, VERSION = "bb0c6e7a", "0.6.0"
 
 
+def install_old_library(cache: Path, folder: Path) -> list[str]:
+    """Returns its jars."""
+    if not list(cache.glob(f"repository/assent/assent-spring-boot-starter/{VERSION}/*.jar")):
+        archive = subprocess.check_output(["git", "-C", SOURCES, "archive", COMMIT, "client/java"])
+        subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+        subprocess.run(["mvn", "-B", "-q", "-f", folder / "client/java", "install"], check=True)
+    return [str(jar) for jar in cache.glob(f"repository/assent/*/{VERSION}/*.jar")]
+
+
 def build_commands(folder: Path) -> dict[str, list[str]]:
     """Both run the same classes.  The suite may be running too, so the jars go to another folder than its."""
     *options, path, main_class = command = json.loads(subprocess.check_output([HERE / "prepare", folder]))
     use_repository(cache := SOURCES / "build/java")
     with lock_folder(cache):
-        jars = install_old_library(SOURCES, cache, folder, COMMIT, VERSION)
+        jars = install_old_library(cache, folder)
     others = [entry for entry in path.split(":") if "/repository/assent/" not in entry]
     return {"new": command, "old": [*options, ":".join(jars + others), main_class]}
 

@@ -1,6 +1,6 @@
 """The service of the conformance suite; ../README.md specifies it.
 
-It uses FastAPI and SQLAlchemy with asyncio for PostgreSQL, and Django for MariaDB.
+It uses FastAPI and SQLAlchemy with asyncio for PostgreSQL, and Django for MariaDB and SQLite.
 """
 import importlib
 import os

@@ -1,4 +1,4 @@
-"""The service with Django and mysqlclient.  Each request has a connection of its own."""
+"""The service with Django, on mysqlclient or SQLite.  Each request has a connection of its own."""
 import json
 import logging
 from os import environ
@@ -14,11 +14,12 @@ import assent
 import assent.django
 import assent.httpx
 
+ENGINE = "django.db.backends.sqlite3" if environ["DATABASE_KIND"] == "sqlite" else "django.db.backends.mysql"
 client, guard = assent.Client(), assent.Guard(key=None)
 settings.configure(
     ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], MIDDLEWARE=["assent.django.JoinMiddleware"],
     ASSENT_STEPS=[__name__], ASSENT_CLIENT=client,
-    DATABASES={"default": {"ENGINE": "django.db.backends.mysql", "HOST": "127.0.0.1", "PORT": environ["DATABASE_PORT"],
+    DATABASES={"default": {"ENGINE": ENGINE, "HOST": "127.0.0.1", "PORT": environ["DATABASE_PORT"],
                            "NAME": environ["DATABASE_NAME"], "USER": environ["DATABASE_USER"]}})
 outbox = assent.Outbox(client, environ["RESOURCE"])
 http = assent.httpx.intercept(httpx.Client(timeout=120, trust_env=False, verify=False), environ["SERVICES"].split(","))

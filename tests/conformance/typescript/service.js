@@ -9,7 +9,9 @@ const login = { host: "127.0.0.1", port: Number(DATABASE_PORT), database: DATABA
 async function openDatabase() {
   if (isPostgresql) {
     const [{ default: pg }, { adaptPg }] = await Promise.all([import("pg"), import("assent/pg")]);
-    return adaptPg(new pg.Pool({ ...login, max: 4 }), new pg.Pool({ ...login, max: 4 }));
+    // Without a listener, node-postgres ends the process when an idle connection breaks.
+    const createPool = () => new pg.Pool({ ...login, max: 4 }).on("error", (error) => console.error(error.message));
+    return adaptPg(createPool(), createPool());
   }
   const [mysql, { adaptMysql2 }] = await Promise.all([import("mysql2/promise"), import("assent/mysql2")]);
   return adaptMysql2(mysql.createPool({ ...login, connectionLimit: 4 }), mysql.createPool({ ...login, connectionLimit: 4 }));

@@ -157,10 +157,6 @@ class Chain(contextlib.ExitStack):
     def build_command(self, name):
         return self.build_python_command(name, name) if name == "middle" else self.build_spring_command(name)
 
-    def describe_service(self, name):
-        """Further variables for its environment."""
-        return {}
-
     def start(self, *names):
         python = self.servers.build / "python"
         for name in names:
@@ -168,8 +164,7 @@ class Chain(contextlib.ExitStack):
             command = self.build_command(name)
             variables = {"ASSENT_PROPAGATION_KEY": KEY, "ASSENT_ENDPOINTS": self.proxies[name],
                          "TEST_MARIADB_PORT": str(self.servers.mariadb.port), "PYTHONPYCACHEPREFIX": str(python / "cache"),
-                         "PYTHONPATH": str(HERE.parents[2] / "client/python"), "PYTHONDONTWRITEBYTECODE": "",
-                         **self.describe_service(name)}
+                         "PYTHONPATH": str(HERE.parents[2] / "client/python"), "PYTHONDONTWRITEBYTECODE": ""}
             with open(self.servers.folder / f"{name}.log", "a", encoding="utf-8") as log:
                 self.processes[name] = subprocess.Popen(command, env=self.environment | variables, stdout=log, stderr=log)
             self.callback(self.kill, name)

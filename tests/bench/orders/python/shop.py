@@ -1,11 +1,13 @@
 """The Python rows of the benchmark of orders; ../run.py specifies them.
 
-    shop.py              prints the commands of the rows
+    shop.py              prints the rows
     shop.py ROW          is one of them
+    shop.py --serve WAY  is the service that the rows of TRANSFERS call
 """
 import asyncio
 import concurrent.futures
 import contextlib
+import functools
 import inspect
 import json
 import os
@@ -18,6 +20,8 @@ import time
 ITEMS = 1000
 CONNECTIONS = 10  # of each pool, so that no row opens connections while it is measured
 GUARD_ROWS = 100_000
+HOT_ITEM = 0
+TRANSFER_THREADS = 4
 RESERVE = "update stock set count = count - :count where id = :item"
 CHARGE = "update account set balance = balance - :count where id = :item"
 INSERT = "insert into orders (item) values (:item)"
@@ -199,6 +203,76 @@ def open_django(has_steps):
     return place_order
 
 
+def serve_transfers(way):
+    """The handwritten participant has no middleware, and the others have one each."""
+    import fastapi
+
+    import assent.fastapi
+
+    def confirm(session, item: int):
+        execute(session, CHARGE, item, 0)
+
+    def cancel(session, item: int):
+        execute(session, CHARGE, item, -1)
+
+    def charge(session, item: int):
+        execute(session, CHARGE, item)
+
+    def participate(guard, request):
+        with sessions() as session, guard.enter(session, request) as call:
+            if call.first:
+                {"confirm": confirm, "cancel": cancel}.get(call.op, charge)(session, call.json()["item"])
+
+    sessions, body = create_sessions(), fastapi.Body()
+    if way == "by hand":
+        app, tries, callbacks = fastapi.FastAPI(), assent.Guard(key=None), assent.Guard(key=os.environ["ASSENT_PROPAGATION_KEY"])
+
+        @app.post("/charge")
+        def try_by_hand(request: assent.fastapi.Incoming):
+            participate(tries, request)
+
+        @app.post("/finish")
+        def finish_by_hand(request: assent.fastapi.Incoming):
+            participate(callbacks, request)
+    elif way == "joined":
+        app = fastapi.FastAPI()
+        app.add_middleware(assent.fastapi.JoinMiddleware, engines={os.environ["RESOURCE"]: sessions.kw["bind"]})
+
+        @app.post("/charge")
+        def charge_joined(change=body):
+            with sessions.begin() as session:
+                charge(session, **change)
+    else:
+        app = create_app(steps := assent.Steps(sessions))
+        step = (steps.tcc_step(confirm=confirm, cancel=cancel) if way == "TCC" else steps.saga_step(compensate=cancel))(charge)
+        app.post("/charge")(lambda change=body: step(**change))
+    serve(app).run()
+
+
+def open_transfer(way):
+    """A TCC has two branches, and the others one on the hot row.  The caller has no row of its own."""
+    import httpx
+
+    import assent
+    import assent.httpx
+
+    def place_order(item):
+        with client.transaction("TCC" if way == "by hand" else "XA", wait=90) as tx:
+            for one in (item, (item + 1) % ITEMS) if way in ("by hand", "TCC") else [HOT_ITEM]:
+                headers = tx.register(f"{url}/finish", f"{url}/finish", {"item": one}) if way == "by hand" else {}
+                http.post("/charge", json={"item": one}, headers=headers).raise_for_status()
+        assert (tx.state.status, tx.state.outcome) == ("COMMITTED", ""), tx.state
+
+    client, url = assent.Client(timeout=90), f"http://127.0.0.1:{os.environ['SERVER_PORTS']}"
+    http = httpx.Client(base_url=url, trust_env=False, timeout=90)
+    if way != "by hand":
+        assent.httpx.intercept(http)
+    return place_order
+
+
+# Their service is a process of its own, so only their rates can be compared.
+TRANSFERS = {"TCC, declared steps": "TCC", "TCC, by hand": "by hand", "hot row, saga step": "saga",
+             "hot row, joined XA": "joined"}
 ROWS = {
     "no coordinator": open_plain,
     "assent": open_assent,
@@ -213,6 +287,7 @@ ROWS = {
     "assent, Django": lambda: open_django(has_steps=True),
     "no coordinator, asyncio": lambda: open_asyncio(has_steps=False),
     "assent, asyncio": lambda: open_asyncio(has_steps=True),
+    **{row: functools.partial(open_transfer, way) for row, way in TRANSFERS.items()},
 }
 
 
@@ -250,10 +325,20 @@ def serve_row(place_order):
         print(json.dumps(result), flush=True)
 
 
+def list_rows():
+    settings = [f"{name}={os.environ[name]}" for name in ("PYTHONPATH", "PYTHONPYCACHEPREFIX")]
+    program = ["env", "-u", "PYTHONDONTWRITEBYTECODE", *settings, sys.executable, __file__]
+    rows = {row: {"command": [*program, row]} for row in ROWS}
+    for row, way in TRANSFERS.items():
+        rows[row] |= {"threads": TRANSFER_THREADS, "servers": [[*program, "--serve", way]],
+                      "is_registered": way in ("by hand", "joined")}
+    return rows
+
+
 if __name__ == "__main__":
     if len(sys.argv) == 1:
-        settings = [f"{name}={os.environ[name]}" for name in ("PYTHONPATH", "PYTHONPYCACHEPREFIX")]
-        print(json.dumps({row: ["env", "-u", "PYTHONDONTWRITEBYTECODE", *settings, sys.executable, __file__, row]
-                          for row in ROWS}))
+        print(json.dumps(list_rows()))
+    elif sys.argv[1] == "--serve":
+        serve_transfers(sys.argv[2])
     else:
         serve_row(ROWS[sys.argv[1]]())

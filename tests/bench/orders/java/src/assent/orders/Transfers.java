@@ -1,4 +1,4 @@
-package assent.bench;
+package assent.orders;
 
 import assent.client.AssentClient;
 import assent.client.Guard;
@@ -9,15 +9,14 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
-import java.net.ServerSocket;
 import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.IntConsumer;
 import javax.sql.DataSource;
 import org.springframework.context.ApplicationContext;
-import org.springframework.http.client.SimpleClientHttpRequestFactory;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -26,8 +25,8 @@ import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestClient;
 
-/** Three services, each of which calls itself over HTTP: one with steps, one with handwritten TCC, and one with joined XA. */
-final class Orders {
+/** Applications that call themselves twice for each transfer: with declared steps, with handwritten TCC and with joined XA. */
+final class Transfers {
     private static final int HOT_ROW = 0;
     private static final Duration WAIT = Duration.ofSeconds(10);
 
@@ -46,25 +45,24 @@ final class Orders {
         @PostMapping("/hold/{account}/{amount}")
         @TccStep(confirm = "keep", cancel = "undo")
         void hold(@PathVariable int account, @PathVariable long amount) {
-            Worker.add(sql, account, amount);
+            Shop.addAmount(sql, account, amount);
         }
 
         @PostMapping("/add/{account}/{amount}")
         @SagaStep(compensate = "undo")
         void add(@PathVariable int account, @PathVariable long amount) {
-            Worker.add(sql, account, amount);
+            Shop.addAmount(sql, account, amount);
         }
 
         void keep(int account, long amount) {
-            Worker.add(sql, account, 0);
+            Shop.addAmount(sql, account, 0);
         }
 
         void undo(int account, long amount) {
-            Worker.add(sql, account, -amount);
+            Shop.addAmount(sql, account, -amount);
         }
     }
 
-    /** It uses HikariCP, as an application without assent's transaction manager does. */
     @RestController
     static class Handwritten {
         private final JdbcTemplate sql;
@@ -75,22 +73,22 @@ final class Orders {
         Handwritten(JdbcTemplate sql, DataSource source) {
             this.sql = sql;
             this.tries = Guard.unsigned(source);
-            this.callbacks = Guard.signed(source, System.getenv("TEST_KEY").getBytes(StandardCharsets.UTF_8));
+            this.callbacks = Guard.signed(source, System.getenv("ASSENT_PROPAGATION_KEY").getBytes(StandardCharsets.UTF_8));
         }
 
         @PostMapping("/hold/{account}/{amount}")
         void hold(@PathVariable int account, @PathVariable long amount, HttpServletRequest request, HttpServletResponse response)
                 throws SQLException {
             response.setStatus(tries.handle("POST", request.getRequestURI(), request::getHeader, null,
-                    (connection, call) -> Worker.add(sql, account, amount)));
+                    (connection, call) -> Shop.addAmount(sql, account, amount)));
         }
 
-        @PostMapping("/signed/finish")
+        @PostMapping("/finish")
         void finish(HttpServletRequest request, HttpServletResponse response) throws IOException, SQLException {
             byte[] body = request.getInputStream().readAllBytes();
             Hold hold = json.readValue(body, Hold.class);
             response.setStatus(callbacks.handle("POST", request.getRequestURI(), request::getHeader, body,
-                    (connection, call) -> Worker.add(sql, hold.account, call.op().equals("cancel") ? -hold.amount : 0)));
+                    (connection, call) -> Shop.addAmount(sql, hold.account, call.op().equals("cancel") ? -hold.amount : 0)));
         }
     }
 
@@ -102,14 +100,14 @@ final class Orders {
             this.sql = sql;
         }
 
-        @PostMapping("/add/{account}/{amount}")
+        @PostMapping("/join/{account}/{amount}")
         @Transactional
         void add(@PathVariable int account, @PathVariable long amount) {
-            Worker.add(sql, account, amount);
+            Shop.addAmount(sql, account, amount);
         }
     }
 
-    private record Service(ApplicationContext context, String url, RestClient http) {
+    private record Service(ApplicationContext context, RestClient http) {
         void post(String path, int account, long amount, Map<String, String> headers) {
             http.post().uri(path + "/{account}/{amount}", account, amount).headers(all -> headers.forEach(all::set))
                     .retrieve().toBodilessEntity();
@@ -117,8 +115,8 @@ final class Orders {
 
         void order(int account) {
             context.getBean("transactionTemplate", TransactionTemplate.class).executeWithoutResult(status -> {
-                context.getBean("jdbcTemplate", JdbcTemplate.class).update("insert into orders default values");
-                transfer("/add", account, account + 100);
+                Shop.insertOrder(context.getBean("jdbcTemplate", JdbcTemplate.class));
+                transfer("/add", account, account + Loads.OFFSET);
             });
         }
 
@@ -131,35 +129,28 @@ final class Orders {
         }
     }
 
-    private Orders() {
+    private Transfers() {
     }
 
-    static Map<String, Worker.Load> createLoads() throws IOException {
-        String[] joining = {"assent.propagation.join=true", "assent.propagation.services=http://127.0.0.1:${server.port}",
-            "assent.propagation.key=" + "k".repeat(32)};
-        Service steps = start(Steps.class, findFreePort(), "assent.steps.url=http://127.0.0.1:${server.port}", joining);
-        Service joined = start(Joined.class, findFreePort(), "assent.datasource-resource=bank-a", joining);
-        Service manual = start(Handwritten.class, Integer.parseInt(System.getenv("TEST_PARTICIPANT_PORT")), "assent.jta=false");
-        AssentClient client = manual.context.getBean(AssentClient.class);
-        return Map.of("tcc-steps", thread -> steps.transfer("/hold", thread, thread + 100),
-                "tcc-by-hand", thread -> transferByHand(client, manual, thread, thread + 100),
-                "hot-steps", thread -> steps.transfer("/add", HOT_ROW, thread),
-                "hot-xa", thread -> joined.transfer("/add", HOT_ROW, thread));
+    static Map<String, IntConsumer> createStepLoads() {
+        Service service = start("assent.jta=false", Steps.class);
+        return Map.of("tcc", thread -> service.transfer("/hold", thread, thread + Loads.OFFSET),
+                "hot", thread -> service.transfer("/add", HOT_ROW, thread), "order", service::order);
     }
 
-    /** An order row and two steps. The row is an XA branch, or its commit decides. */
-    static Map<String, Worker.Load> createCallerLoads() throws IOException {
-        String[] joining = {"assent.propagation.join=true", "assent.propagation.services=http://127.0.0.1:${server.port}",
-            "assent.propagation.key=" + "k".repeat(32), "assent.steps.url=http://127.0.0.1:${server.port}",
-            "spring.datasource.hikari.maximum-pool-size=40"};
-        Service local = start(Steps.class, findFreePort(), "assent.jta=false", joining);
-        Service xa = start(Steps.class, findFreePort(), "assent.datasource-resource=bank-a", joining);
-        local.context.getBean(JdbcTemplate.class).execute("create table orders (id serial primary key)");
-        return Map.of("order-local", thread -> local.order(thread), "order-xa", thread -> xa.order(thread));
+    static Map<String, IntConsumer> createXaLoads() {
+        Service service = start("assent.datasource-resource=${RESOURCE}", Steps.class, Joined.class);
+        return Map.of("hot", thread -> service.transfer("/join", HOT_ROW, thread), "order", service::order);
+    }
+
+    static Map<String, IntConsumer> createHandwrittenLoads() {
+        Service service = start("assent.propagation.services=", Handwritten.class);
+        AssentClient client = service.context.getBean(AssentClient.class);
+        return Map.of("tcc", thread -> transferByHand(client, service, thread, thread + Loads.OFFSET));
     }
 
     private static void transferByHand(AssentClient client, Service service, int from, int to) {
-        String url = service.url + "/signed/finish";
+        String url = System.getenv("ASSENT_SERVICE_URL") + "/finish";
         try (Tcc tcc = client.beginTcc(UUID.randomUUID().toString(), Duration.ofMinutes(1))) {
             service.post("/hold", from, -1, tcc.branch("from", url, url, new Hold(from, -1)));
             service.post("/hold", to, 1, tcc.branch("to", url, url, new Hold(to, 1)));
@@ -167,17 +158,10 @@ final class Orders {
         }
     }
 
-    private static Service start(Class<?> controller, int port, String setting, String... more) {
-        ApplicationContext context = Worker.describeApplication(controller).properties(setting, "server.port=" + port,
-                "spring.datasource.url=" + Worker.POSTGRESQL).properties(more).run();
-        String url = "http://127.0.0.1:" + port;
-        return new Service(context, url, context.getBean(RestClient.Builder.class).baseUrl(url)
-                .requestFactory(new SimpleClientHttpRequestFactory()).build());
-    }
-
-    private static int findFreePort() throws IOException {
-        try (ServerSocket socket = new ServerSocket(0)) {
-            return socket.getLocalPort();
-        }
+    /** Each caller holds a connection while its request needs another. */
+    private static Service start(String setting, Class<?>... controllers) {
+        ApplicationContext context = Loads.describe(controllers)
+                .properties(setting, "spring.datasource.hikari.maximum-pool-size=40").run();
+        return new Service(context, Loads.createClient(context));
     }
 }

@@ -112,6 +112,13 @@ final class Shop {
         }
     }
 
+    static final String FENCE_TABLE = """
+            create table tcc_fence_log (xid varchar(128), branch_id bigint, action_name varchar(64) not null,
+                status smallint not null, gmt_create timestamp(3) not null, gmt_modified timestamp(3) not null,
+                primary key (xid, branch_id));
+            create index on tcc_fence_log (gmt_modified);
+            create index on tcc_fence_log (status)""";
+
     private Shop() {
     }
 

@@ -10,29 +10,32 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.LongAdder;
 import java.util.function.IntConsumer;
+import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
-import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.context.ApplicationContext;
 import org.springframework.http.client.SimpleClientHttpRequestFactory;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.client.RestClient;
 
-/**
- * Runs the loads that orders.py names, under the coordinator of its argument. Each line of input is "LOAD SECONDS THREADS", and
- * each result has the orders, the nanoseconds, those of CPU time, those of the median order, and the milliseconds of compilation.
- */
+/** Is the application that its argument names, and runs its loads; run.py describes the exchange. */
 @EnableAutoConfiguration
 final class Loads {
     /** Each thread moves money from the account with its number to the one that is this much higher. */
-    private static final int OFFSET = 100;
-    private static final int GROWTH = 10;
-    private static final int ITEMS = 100;
+    static final int OFFSET = 100;
+    static final String DATABASE = "jdbc:postgresql://127.0.0.1:${DATABASE_PORT}/${DATABASE_NAME}?user=${DATABASE_USER}";
+    /** What a load counts besides its orders, by the name that is printed. */
+    private static final Map<String, LongAdder> COUNTS = new ConcurrentHashMap<>();
+    private static final int PAIRS = 10;
+    private static final int ITEMS = 1000;
 
     private Loads() {
     }
@@ -40,15 +43,19 @@ final class Loads {
     public static void main(String[] args) {
         try {
             Map<String, IntConsumer> loads = switch (args[0]) {
-                case "assent" -> createAssentLoads(start(Shop.Steps.class));
-                case "seata" -> createSeataLoads(start(Shop.Tcc.class, Shop.GlobalOrders.class));
-                default -> createPlainLoads(start(Shop.Accounts.class));
+                case "plain" -> createPlainLoads(describe(Shop.Accounts.class).run());
+                case "assent" -> createAssentLoads(describe(Shop.Steps.class).run());
+                case "seata" -> createSeataLoads();
+                case "requests" -> Transfers.createStepLoads();
+                case "xa" -> Transfers.createXaLoads();
+                case "by-hand" -> Transfers.createHandwrittenLoads();
+                default -> Costs.createLoads(args[0]);
             };
             ExecutorService threads = Executors.newCachedThreadPool();
             BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
             for (String line = input.readLine(); line != null; line = input.readLine()) {
                 String[] words = line.split(" ");
-                measure(threads, loads.get(words[0]), Double.parseDouble(words[1]), Integer.parseInt(words[2]));
+                measure(threads, loads.get(words[2]), Double.parseDouble(words[1]), Integer.parseInt(words[0]));
             }
         } catch (Exception e) {
             e.printStackTrace();
@@ -57,11 +64,25 @@ final class Loads {
         System.exit(0);
     }
 
-    private static GenericApplicationContext start(Class<?>... beans) {
-        return (GenericApplicationContext) new SpringApplicationBuilder(Loads.class).sources(beans).run();
+    /** An application with Spring Boot's default pool. Later properties replace these. */
+    static SpringApplicationBuilder describe(Class<?>... beans) {
+        return new SpringApplicationBuilder(Loads.class).sources(beans).properties("spring.datasource.url=" + DATABASE,
+                "server.address=127.0.0.1", "server.port=${PORT}", "spring.application.name=shop", "spring.main.banner-mode=off",
+                "logging.level.root=error", "assent.nodes=${ASSENT_ENDPOINTS}", "assent.propagation.join=true",
+                "assent.propagation.services=${ASSENT_SERVICE_URL}");
     }
 
-    private static Map<String, IntConsumer> createPlainLoads(GenericApplicationContext context) {
+    /** A client with which the application calls itself. */
+    static RestClient createClient(ApplicationContext context) {
+        return context.getBean(RestClient.Builder.class).requestFactory(new SimpleClientHttpRequestFactory())
+                .baseUrl(System.getenv("ASSENT_SERVICE_URL")).build();
+    }
+
+    static void count(String name, long amount) {
+        COUNTS.computeIfAbsent(name, key -> new LongAdder()).add(amount);
+    }
+
+    private static Map<String, IntConsumer> createPlainLoads(ApplicationContext context) {
         Shop.Accounts accounts = context.getBean(Shop.Accounts.class);
         JdbcTemplate sql = context.getBean(JdbcTemplate.class);
         TransactionTemplate transaction = context.getBean(TransactionTemplate.class);
@@ -72,16 +93,19 @@ final class Loads {
         });
     }
 
-    private static Map<String, IntConsumer> createSeataLoads(GenericApplicationContext context) {
+    private static Map<String, IntConsumer> createSeataLoads() {
+        ApplicationContext context = describe(Shop.Tcc.class, Shop.GlobalOrders.class).properties(
+                "seata.service.vgroup-mapping.default_tx_group=default", "seata.enable-auto-data-source-proxy=false",
+                "seata.service.grouplist.default=127.0.0.1:${SERVER_PORTS}").run();
+        context.getBean(JdbcTemplate.class).execute(Shop.FENCE_TABLE);
         Shop.GlobalOrders orders = context.getBean(Shop.GlobalOrders.class);
         return Map.of("order", thread -> orders.order(thread, thread + OFFSET, true),
                 "rollback", ignoreDecline(thread -> orders.order(thread, thread + OFFSET, false)));
     }
 
-    private static Map<String, IntConsumer> createAssentLoads(GenericApplicationContext context) {
+    private static Map<String, IntConsumer> createAssentLoads(ApplicationContext context) {
         Shop.Steps steps = context.getBean(Shop.Steps.class);
-        RestClient http = context.getBean(RestClient.Builder.class).requestFactory(new SimpleClientHttpRequestFactory())
-                .baseUrl(context.getEnvironment().getRequiredProperty("assent.steps.url")).build();
+        RestClient http = createClient(context);
         IntConsumer transfer = thread -> {
             steps.add(thread, -1);
             steps.add(thread + OFFSET, 1);
@@ -95,22 +119,18 @@ final class Loads {
         work.put("rollback", transfer.andThen(thread -> {
             throw new Shop.Declined();
         }));
-        work.put("steps", thread -> IntStream.range(0, GROWTH).forEach(turn -> transfer.accept(thread)));
-        for (int count : List.of(ITEMS, GROWTH * ITEMS)) {
-            List<String> items = IntStream.range(0, count).mapToObj(item -> "item-" + item).toList();
-            work.put("items-" + count, thread -> {
-                steps.addItems(thread, -1, items);
-                steps.addItems(thread + OFFSET, 1, items);
-            });
-        }
+        work.put("steps", thread -> IntStream.range(0, PAIRS).forEach(turn -> transfer.accept(thread)));
+        List<String> items = IntStream.range(0, ITEMS).mapToObj(item -> "item-" + item).toList();
+        work.put("items", thread -> {
+            steps.addItems(thread, -1, items);
+            steps.addItems(thread + OFFSET, 1, items);
+        });
         JdbcTemplate sql = context.getBean(JdbcTemplate.class);
         TransactionTemplate transaction = context.getBean(TransactionTemplate.class);
         work.replaceAll((name, calls) -> ignoreDecline(thread -> transaction.executeWithoutResult(status -> {
             calls.accept(thread);
             Shop.insertOrder(sql);
         })));
-        work.put("add-beans", thread -> IntStream.range(0, (GROWTH - 1) * context.getBeanDefinitionCount())
-                .forEach(number -> context.registerBean("filler" + number, StringBuilder.class, () -> new StringBuilder())));
         return work;
     }
 
@@ -126,30 +146,30 @@ final class Loads {
         };
     }
 
-    private static long[] readCounters() {
-        return new long[] {System.nanoTime(), ProcessHandle.current().info().totalCpuDuration().orElseThrow().toNanos(),
-            ManagementFactory.getCompilationMXBean().getTotalCompilationTime()};
-    }
-
     /** Each thread runs the load at least once. */
     private static void measure(ExecutorService threads, IntConsumer load, double seconds, int count) throws Exception {
-        long[] before = readCounters();
+        COUNTS.clear();
+        long begun = System.nanoTime();
+        long compiled = ManagementFactory.getCompilationMXBean().getTotalCompilationTime();
         List<Callable<List<Long>>> loops = IntStream.rangeClosed(1, count).<Callable<List<Long>>>mapToObj(thread -> () -> {
             List<Long> own = new ArrayList<>();
             do {
                 long start = System.nanoTime();
                 load.accept(thread);
                 own.add(System.nanoTime() - start);
-            } while (System.nanoTime() - before[0] < seconds * 1e9);
+            } while (System.nanoTime() - begun < seconds * 1e9);
             return own;
         }).toList();
         List<Long> times = new ArrayList<>();
         for (Future<List<Long>> done : threads.invokeAll(loops)) {
             times.addAll(done.get());
         }
-        long[] after = readCounters();
+        double elapsed = (System.nanoTime() - begun) / 1e9;
+        compiled = ManagementFactory.getCompilationMXBean().getTotalCompilationTime() - compiled;
         Collections.sort(times);
-        System.out.printf("result %d %d %d %d %d%n", times.size(), after[0] - before[0], after[1] - before[1],
-                times.get(times.size() / 2), after[2] - before[2]);
+        String counts = COUNTS.entrySet().stream().map(each -> '"' + each.getKey() + "\": " + each.getValue())
+                .collect(Collectors.joining(", "));
+        System.out.printf("{\"orders\": %s, \"seconds\": %s, \"p50Ms\": %s, \"compilingMs\": %s, \"counts\": {%s}}%n",
+                times.size(), elapsed, times.get(times.size() / 2) / 1e6, compiled, counts);
     }
 }

@@ -1,17 +1,14 @@
-package assent.bench;
+package assent.orders;
 
 import java.io.FilterOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.Socket;
-import java.util.concurrent.atomic.LongAdder;
 import javax.net.SocketFactory;
 
-/** Counts the round trips of the JDBC drivers, each of which sends a request with one write. */
+/** Counts the round trips of the JDBC driver, which sends a request with one write. */
 public final class CountingSockets extends SocketFactory {
-    static final LongAdder WRITES = new LongAdder();
-
     @Override
     public Socket createSocket() {
         return new Socket() {
@@ -20,7 +17,7 @@ public final class CountingSockets extends SocketFactory {
                 return new FilterOutputStream(super.getOutputStream()) {
                     @Override
                     public void write(byte[] bytes, int offset, int length) throws IOException {
-                        WRITES.increment();
+                        Loads.count("round trips", 1);
                         out.write(bytes, offset, length);
                     }
                 };
