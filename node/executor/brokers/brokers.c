@@ -217,7 +217,6 @@ void link_note_error(struct link *link, const char *format, ...)
     char text[BROKERS_ERROR_BYTES_MAX];
     va_list args;
     va_start(args, format);
-    /* NOLINTNEXTLINE(clang-analyzer-security.VAList): it forgets va_start() in a second compilation */
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     pthread_mutex_lock(&link->brokers->mutex);

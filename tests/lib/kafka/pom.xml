@@ -6,7 +6,7 @@
   <artifactId>kafka-server</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties><kafka.version>4.1.2</kafka.version></properties>
+  <properties><kafka.version>4.4.0</kafka.version></properties>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafka.version}</version></dependency>
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
