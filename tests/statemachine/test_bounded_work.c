@@ -43,7 +43,6 @@ __attribute__((format(printf, 3, 4))) static void run(struct sm_harness *h, uint
     static char args[ASSENT_PAYLOAD_BYTES_MAX];
     va_list list;
     va_start(list, format);
-    /* NOLINTNEXTLINE(clang-analyzer-security.VAList): it misses the va_start() above */
     vsnprintf(args, sizeof args, format, list);
     va_end(list);
     if (sm_run(h, type, args) != ASSENT_OK)
