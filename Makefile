@@ -28,6 +28,7 @@ ASSERT_SEEDS ?= 1000
 LOCAL ?= .local
 PORT ?=
 SECURE ?=
+INTEGRATION ?=
 NAME ?= order
 KILL ?= yes
 OPTIONS ?=
@@ -127,18 +128,15 @@ $(call say,"running the tests")
   $(call summarize,dev thread); exit $$status
 endef
 
+# INTEGRATION=1 adds the second pass to the same call of ctest, so that no core waits for the last test of the first.
 test: build-dev ## run the tests that need only a compiler, Python and database servers, with ASan and UBSan, and the threaded ones with TSan
-	$(call run_with_threads,-LE '^(integration|slow)$$')
+	@$(if $(INTEGRATION),deploy/setup.sh integration)
+	$(call run_with_threads,-LE '^($(if $(INTEGRATION),,integration|)slow)$$')
 
 test-integration: build-dev ## run the other tests: the Java and Python libraries, MySQL, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases
 	@deploy/setup.sh integration
 	$(call say,"running the integration tests")
 	@status=0; $(call run_tests,dev) -L '^integration$$' -LE '^slow$$' || status=1; $(call summarize,dev); exit $$status
-
-# Both passes in one call of ctest, so that no core waits for the last test of the first.
-test-both: build-dev
-	@deploy/setup.sh integration
-	$(call run_with_threads,-LE '^slow$$')
 
 test-slow: build-dev
 	@deploy/setup.sh integration

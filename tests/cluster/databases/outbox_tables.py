@@ -785,7 +785,8 @@ def check_fast_clock(w: World) -> None:
     """A restore under a clock that is eight hours ahead does not keep the table from the next restore."""
     backup, clock = w.cluster.folder / "before-the-fast-clock", w.cluster.folder / "clock"
     clock.write_bytes(struct.pack("qq", 8 * 3600 * 1000, 0))
-    fast = os.environ | {"LD_PRELOAD": os.path.abspath(f"{w.build}/tests/cluster/libclock_shift.so"), "CLOCK_SHIFT_FILE": str(clock)}
+    fast = os.environ | {"LD_PRELOAD": os.path.abspath(f"{w.build}/tests/cluster/libclock_shift.so"),
+                         "CLOCK_SHIFT_FILE": str(clock)}
     w.cluster.ctl("snapshot", "save", str(backup), check=True)
     w.cluster.nodes[0].stop()
     for path, env in ("/fast-clock", fast), ("/right-clock", None):
