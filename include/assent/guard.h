@@ -93,14 +93,14 @@ struct assent_guard_call {
     char branch[ASSENT_GUARD_ID_BYTES_MAX + 1];
     /* try confirm cancel action compensate commit rollback msg */
     char op[ASSENT_GUARD_WORD_BYTES_MAX + 1];
+    bool only_waited;  /* private: the header Assent-Acknowledged says true */
     uint64_t token;    /* fencing token; 0: the caller has none */
     const char *table; /* NULL: the layout's default; borrowed */
     uint32_t uses;     /* how often this call has entered the barrier so far */
     /* Private from here on. */
     char scope[18];        /* tells transactions with the same xid apart; "": unknown */
     bool action_succeeded; /* the header Assent-Action says SUCCESS */
-    bool is_message : 1;   /* the header Assent-Mode says MESSAGE */
-    bool only_waited : 1;  /* the header Assent-Acknowledged says true */
+    bool is_message;       /* the header Assent-Mode says MESSAGE */
     uint32_t attempt;      /* the header Assent-Attempt; 0: unknown */
     uint32_t refused_use;  /* the last use of Redis's barrier, if it was refused; else 0 */
     uint32_t refused_hash; /* of its effect, and of the number of uses afterwards */
