@@ -150,7 +150,7 @@ static void tell_role(struct node *node)
     const bool calls = node->role == RAFTLOG_LEADER && node->ready && !upgrade_holds_calls(&node->upgrade) &&
                        !node_is_isolated(node);
     if (node->executor != NULL && node->state == NODE_RUNNING) {
-        databases_set_role(node->databases, calls, sm_time_us(node->sm));
+        databases_set_role(node->databases, calls, calls ? sm_time_us(node->sm) : 0);
         if (calls)
             executor_start(node->executor);
         else
