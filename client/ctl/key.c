@@ -1,4 +1,5 @@
 /* `key new`: a further key for sealed texts.  `key status`: which of them are still needed. */
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -48,6 +49,7 @@ static bool file_read(const char *path, char text[FILE_MAX + 2])
         errno = file.error;
         return errno == ENOENT;
     }
+    assert(file.text != NULL);
     const bool binary = strlen(file.text) < file.size; /* rewriting it would drop what follows the NUL */
     if (file.size > 0)
         (void)snprintf(text, FILE_MAX + 2, "%.*s\n", (int)FILE_MAX, file.text);

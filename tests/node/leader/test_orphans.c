@@ -184,6 +184,10 @@ void databases_close(struct databases *dbs, void (*cb)(void *data), void *data)
         cb(data);
 }
 
+void databases_set_role(struct databases *, bool, int64_t)
+{
+}
+
 struct databases_request *databases_call(struct databases *dbs, const struct sm_work *work,
                                          uint32_t timeout_ms, databases_cb cb, void *data)
 {
