@@ -181,9 +181,11 @@ static bool repeats_branch(const struct apply *a)
 /* The namespace that is charged for what the command creates. */
 static struct assent_bytes find_owner(struct apply *a)
 {
-    const bool is_shared =
-        command_schema(a->command->type)->needs.reach == REACH_CLUSTER || scope_uses_shared(a);
-    return is_shared ? default_namespace : a->command->session.ns;
+    const struct assent_bytes ns = a->command->session.ns;
+    if (ns.size == 0 || command_schema(a->command->type)->needs.reach == REACH_CLUSTER ||
+        scope_uses_shared(a))
+        return default_namespace;
+    return ns;
 }
 
 /* ---- enforcing ---- */

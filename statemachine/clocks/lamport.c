@@ -66,11 +66,11 @@ void lamport_default_set(struct apply *a, uint64_t value)
 int lamport_tick(struct apply *a)
 {
     struct store_key k;
-    struct assent_bytes clock = scope_resolve_request(a, STORE_LAMPORT, &k);
+    uint64_t value;
+    struct assent_bytes clock = scope_load_counter(a, STORE_LAMPORT, &k, &value);
     uint64_t count = arg_uint(a->command, LAMPORT_TICK_COUNT, 1);
     if (count == 0)
         return refuse(a, ASSENT_INVALID, "count must be at least 1");
-    uint64_t value = load(a->txn, clock);
     if (count > COUNTER_MAX - value)
         return ASSENT_OVERFLOW;
     uint64_t first = value + 1;
@@ -82,8 +82,8 @@ int lamport_tick(struct apply *a)
 int lamport_sync(struct apply *a)
 {
     struct store_key k;
-    struct assent_bytes clock = scope_resolve_request(a, STORE_LAMPORT, &k);
-    uint64_t value = load(a->txn, clock);
+    uint64_t value;
+    struct assent_bytes clock = scope_load_counter(a, STORE_LAMPORT, &k, &value);
     uint64_t received = PLANTED(LAMPORT_DEAF) ? 0 : arg_uint(a->command, LAMPORT_SYNC_RECEIVED, 0);
     if (!assent_lamport_sync(&value, received) || value > COUNTER_MAX)
         return ASSENT_OVERFLOW;
@@ -95,6 +95,7 @@ int lamport_sync(struct apply *a)
 int query_lamport(struct apply *a)
 {
     struct store_key k;
-    struct assent_bytes clock = scope_resolve_request(a, STORE_LAMPORT, &k);
-    return reply(a, clock, load(a->txn, clock), NULL);
+    uint64_t value;
+    struct assent_bytes clock = scope_load_counter(a, STORE_LAMPORT, &k, &value);
+    return reply(a, clock, value, NULL);
 }

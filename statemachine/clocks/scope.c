@@ -2,7 +2,9 @@
 #include "statemachine/clocks/scope.h"
 
 #include "common/codec/bytes.h"
+#include "statemachine/clocks/advance.h"
 #include "statemachine/shared/apply_clocks.h"
+#include "statemachine/store/row.h"
 
 enum store_table scope_find_command_table(const struct command *command)
 {
@@ -74,34 +76,58 @@ bool scope_is_shared(struct assent_bytes stored)
     return scoped_name(stored, NULL).size == stored.size;
 }
 
-static bool has_head(struct store_txn *store, enum store_table table, struct assent_bytes stored)
+static bool read_head(struct store_txn *store, enum store_table table, struct assent_bytes stored,
+                      struct assent_bytes *row)
 {
     struct store_key k;
-    struct assent_bytes row;
-    return store_get(store, table, scope_make_head_key(&k, table, stored), &row);
+    const struct assent_bytes key = table == STORE_VECTORS ? scope_make_head_key(&k, table, stored) : stored;
+    const bool found = store_get(store, table, key, row);
+    if (!found)
+        row->size = 0;
+    return found;
 }
 
 bool scope_has_own(struct store_txn *store, enum store_table table, struct assent_bytes ns,
                    struct assent_bytes name)
 {
     struct store_key k;
-    return has_head(store, table, scope_make_name(&k, ns, name));
+    struct assent_bytes row;
+    return read_head(store, table, scope_make_name(&k, ns, name), &row);
 }
 
-struct assent_bytes scope_resolve_name(const struct apply *a, enum store_table table, struct assent_bytes ns,
-                                       struct assent_bytes name, struct store_key *k)
+/* The namespace's own one is the usual case, so it takes one read. */
+static struct assent_bytes find_head(const struct apply *a, enum store_table table, struct assent_bytes ns,
+                                     struct assent_bytes name, struct store_key *k, struct assent_bytes *row)
 {
     if (a->level >= LEVEL_NAMESPACE_CLOCKS &&
-        (!has_head(a->txn, table, name) || scope_has_own(a->txn, table, ns, name)))
-        return scope_make_name(k, ns, name);
+        (read_head(a->txn, table, scope_make_name(k, ns, name), row) || !read_head(a->txn, table, name, row)))
+        return key_bytes(k);
     key_init(k);
     key_tail(k, name);
     return key_bytes(k);
 }
 
+struct assent_bytes scope_resolve_name(const struct apply *a, enum store_table table, struct assent_bytes ns,
+                                       struct assent_bytes name, struct store_key *k)
+{
+    struct assent_bytes row;
+    return find_head(a, table, ns, name, k, &row);
+}
+
 struct assent_bytes scope_resolve_request(struct apply *a, enum store_table table, struct store_key *k)
 {
     return scope_resolve_name(a, table, a->command->session.ns, read_clock_name(a, 0), k);
+}
+
+struct assent_bytes scope_load_counter(struct apply *a, enum store_table table, struct store_key *k,
+                                       uint64_t *value)
+{
+    struct assent_bytes row = {NULL, 0};
+    const struct assent_bytes stored =
+        find_head(a, table, a->command->session.ns, read_clock_name(a, 0), k, &row);
+    const bool exists = row.size > 0 || store_get(a->txn, table, stored, &row);
+    *value = exists ? row_take_u64(&row) : advance_lift_counter(a->txn, 0);
+    return stored;
 }
 
 static bool names_shared(struct apply *a, enum store_table table)

@@ -35,6 +35,9 @@ struct assent_bytes scope_resolve_name(const struct apply *a, enum store_table t
                                        struct assent_bytes name, struct store_key *k);
 /* The same for the first field of the request, in its namespace. */
 struct assent_bytes scope_resolve_request(struct apply *a, enum store_table table, struct store_key *k);
+/* The same for a sequence or a Lamport clock, whose value it also reads. */
+struct assent_bytes scope_load_counter(struct apply *a, enum store_table table, struct store_key *k,
+                                       uint64_t *value);
 
 /* Does the command change a sequence, clock or object that all namespaces share? */
 bool scope_uses_shared(struct apply *a);

@@ -2,26 +2,19 @@
  *
  * Unlike a timestamp oracle the last number is in the log with every call, so a failover leaves
  * no gap; and with a session or an Idempotency-Key a retry gets the numbers it got before. */
-#include "statemachine/clocks/advance.h"
 #include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
 
-static uint64_t load(struct store_txn *txn, struct assent_bytes name)
-{
-    struct assent_bytes row;
-    return store_get(txn, STORE_SEQUENCES, name, &row) ? row_take_u64(&row) : advance_lift_counter(txn, 0);
-}
-
 int sequence_next(struct apply *a)
 {
     struct store_key k;
-    struct assent_bytes name = scope_resolve_request(a, STORE_SEQUENCES, &k);
+    uint64_t last;
+    struct assent_bytes name = scope_load_counter(a, STORE_SEQUENCES, &k, &last);
     uint64_t count = arg_uint(a->command, SEQUENCE_NEXT_COUNT, 1);
     if (count == 0)
         return refuse(a, ASSENT_INVALID, "count must be at least 1");
-    uint64_t last = load(a->txn, name);
     if (count > INT64_MAX - last)
         return ASSENT_OVERFLOW;
     uint8_t room[8];
@@ -39,9 +32,10 @@ int sequence_next(struct apply *a)
 int query_sequence(struct apply *a)
 {
     struct store_key k;
-    struct assent_bytes name = scope_resolve_request(a, STORE_SEQUENCES, &k);
+    uint64_t last;
+    struct assent_bytes name = scope_load_counter(a, STORE_SEQUENCES, &k, &last);
     codec_map(a->out, 2);
     codec_pair_text(a->out, "name", scoped_name(name, NULL));
-    codec_pair_uint(a->out, "last", load(a->txn, name));
+    codec_pair_uint(a->out, "last", last);
     return ASSENT_OK;
 }
