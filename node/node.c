@@ -418,14 +418,14 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     streams_init(node->streams, node);
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);
-    proposal_init_registry(node->proposals);
+    proposal_init_registry(node->proposals, propose_checks);
     throttle_init(node->throttle, node);
     utilization_init(node->utilization, node, http_read_busy_ns);
     orphans_init(node->orphans, node);
     pruning_init(node->pruning, node);
     failover_checks_init(node->failover_checks, node);
     archived_ends_init(node->archived_ends, node);
-    relay_init(node->relay, node, outbox_message_encode, propose_command);
+    relay_init(node->relay, node, outbox_message_encode);
     archive_writer_init(node->archive_writer, node);
     upgrade_init(&node->upgrade, node);
     comparison_start(node->comparison, node);

@@ -10,7 +10,6 @@
 #include "node/executor/simulate.h"
 #include "node/leader/leader_call_private.h"
 #include "node/leader/outbox/call.h"
-#include "node/leader/propose.h"
 #include "node/replica/context.h"
 #include "node/security/access/principal.h"
 #include "statemachine/move.h"
@@ -261,7 +260,7 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
     memset(&call->wait, 0, sizeof call->wait);
     if (special == 0) {
         call->wait.proposal.data = call;
-        const int status = propose_command(&call->wait.proposal, node, 0, bytes, on_proposed);
+        const int status = proposal_start(&call->wait.proposal, node, 0, bytes, on_proposed);
         call->why = call->wait.proposal.why;
         return status;
     }

@@ -377,7 +377,7 @@ static bool resolve(struct orphans *o, const struct orphan *r)
     /* Anybody with access to the database may have chosen the name, so it is checked as a request is. */
     o->asking =
         command_decode(&arena, codec_written(&w), false, true, &command, why, sizeof why) == ASSENT_OK &&
-        propose_command(&o->resolve, o->node, skipped, codec_written(&w), on_resolved) == ASSENT_OK;
+        proposal_start(&o->resolve, o->node, skipped, codec_written(&w), on_resolved) == ASSENT_OK;
     codec_writer_close(&w);
     codec_arena_close(&arena);
     return o->asking;

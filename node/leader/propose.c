@@ -44,7 +44,7 @@ static int check_doubts(struct proposal *p)
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
 
 /* clang-format off */
-static const struct proposal_check checks[CHECK_NR + 1] = {
+const struct proposal_check propose_checks[CHECK_NR + 1] = {
     [CHECK_LEVEL] = {check_level},
     [CHECK_OVERLOAD] = {throttle_check_overload},
     [CHECK_SPACE] = {check_space},
@@ -65,11 +65,5 @@ static const struct proposal_check checks[CHECK_NR + 1] = {
     [CHECK_REPETITION] = {repeat_check_run}, /* the last one, because its prefix cannot be decoded */
 };
 /* clang-format on */
-static_assert(CHECK_NR <= 32, "a proposal has one bit for each row");
+static_assert(CHECK_NR < 32, "a proposal has one bit for each row");
 static_assert(COMMAND_NR <= UINT8_MAX + 1, "a row has one byte for each type");
-
-int propose_command(struct proposal *p, struct node *node, uint32_t skipped, struct assent_bytes command,
-                    proposal_cb cb)
-{
-    return proposal_start(p, node, checks, skipped, command, cb);
-}

@@ -1,5 +1,5 @@
-/* The one entrance to the log for the commands of clients, whatever their protocol, and for those that the
- * leader makes of outbox rows and orphaned branches.  checks/proposal.h describes the mechanism. */
+/* The checks for the commands of clients, whatever their protocol, and for those that the leader makes of
+ * outbox rows and orphaned branches.  checks/proposal.h has their entrance, proposal_start(). */
 #ifndef NODE_LEADER_PROPOSE_H
 #define NODE_LEADER_PROPOSE_H
 
@@ -25,8 +25,6 @@ enum propose_check {
     CHECK_NR
 };
 
-/* proposal_start() with that table.  `skipped` has the bit `1 << row` of each check that does not apply. */
-[[nodiscard]] int propose_command(struct proposal *p, struct node *node, uint32_t skipped,
-                                  struct assent_bytes command, proposal_cb cb);
+extern const struct proposal_check propose_checks[CHECK_NR + 1];
 
 #endif /* NODE_LEADER_PROPOSE_H */

@@ -12,7 +12,7 @@
 #include "node/api/request/request_services.h"
 #include "node/api/rpc/rpc_private.h"
 #include "node/config/serves.h"
-#include "node/leader/propose.h"
+#include "node/leader/checks/proposal.h"
 #include "node/replica/cluster.h"
 #include "node/seal/seal_command.h"
 
@@ -301,7 +301,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         if (status == ASSENT_OK)
             status = reserve_call(call, bytes.size, why, sizeof why);
         if (status == ASSENT_OK)
-            status = propose_command(&call->wait.proposal, rpc->node, 0, bytes, on_command);
+            status = proposal_start(&call->wait.proposal, rpc->node, 0, bytes, on_command);
         if (call->wait.proposal.why != NULL)
             refusal = call->wait.proposal.why;
         free(sealed);

@@ -66,7 +66,7 @@ static bool notify_watchers(struct proposal *p, int status, struct assent_bytes 
     while (p->watchers != 0) {
         p->row = 31 - (uint32_t)__builtin_clz(p->watchers);
         p->watchers &= ~(UINT32_C(1) << p->row);
-        if (p->checks[p->row].end(p, status, result))
+        if (p->node->proposals->checks[p->row].end(p, status, result))
             return true;
     }
     return false;
@@ -106,12 +106,6 @@ static void on_applied(struct raftlog_propose *entry, int status, struct assent_
 
 /* ---- the checks ---- */
 
-static bool is_checked(const struct proposal *p, const struct proposal_check *check)
-{
-    return (p->skipped >> p->row & 1) == 0 &&
-           (check->types[0] == 0 || memchr(check->types, (int)p->type, sizeof check->types) != NULL);
-}
-
 /* Run the checks from the present row on.  ASSENT_OK: one of them waits, or the log has the command. */
 static int advance_proposal(struct proposal *p)
 {
@@ -120,9 +114,9 @@ static int advance_proposal(struct proposal *p)
         return ASSENT_SHUTDOWN;
     if (!node->ready) /* its state may be behind, or be replaced while it is read */
         return node->role == RAFTLOG_LEADER ? ASSENT_NO_LEADER : ASSENT_NOT_LEADER;
-    for (; p->checks[p->row].run != NULL; p->row++) {
-        const struct proposal_check *check = &p->checks[p->row];
-        const int status = is_checked(p, check) ? check->run(p) : ASSENT_OK;
+    for (; p->rows >> p->row != 0; p->row++) {
+        p->row += (uint32_t)__builtin_ctz(p->rows >> p->row);
+        const int status = node->proposals->checks[p->row].run(p);
         if (status == PROPOSAL_WAITS) {
             proposal_keep(p);
             LIST_INSERT_HEAD(&node->proposals->waiting, p, link);
@@ -143,14 +137,15 @@ static void continue_proposal(struct proposal *p)
         finish_proposal(p, status, bytes_of(""));
 }
 
-int proposal_start(struct proposal *p, struct node *node, const struct proposal_check *checks,
-                   uint32_t skipped, struct assent_bytes command, proposal_cb cb)
+int proposal_start(struct proposal *p, struct node *node, uint32_t skipped, struct assent_bytes command,
+                   proposal_cb cb)
 {
+    const uint32_t type = command_type(command);
+    assert(type < COMMAND_NR);
     *p = (struct proposal){.data = p->data,
                            .node = node,
-                           .type = command_type(command),
-                           .checks = checks,
-                           .skipped = skipped,
+                           .type = type,
+                           .rows = node->proposals->rows[type] & ~skipped,
                            .cb = cb};
     set_command(p, command);
     const int status = command.size > ASSENT_COMMAND_BYTES_MAX ? ASSENT_TOO_LARGE : advance_proposal(p);
@@ -182,9 +177,15 @@ void proposal_respond(struct proposal *p, struct assent_bytes result)
 
 /* ---- all proposals of a node ---- */
 
-void proposal_init_registry(struct proposal_registry *all)
+void proposal_init_registry(struct proposal_registry *all, const struct proposal_check *checks)
 {
-    *all = (struct proposal_registry){.decoded = NULL};
+    *all = (struct proposal_registry){.checks = checks};
+    for (uint32_t row = 0; checks[row].run != NULL; row++) {
+        const struct proposal_check *check = &checks[row];
+        for (int type = 1; type < COMMAND_NR; type++)
+            if (check->types[0] == 0 || memchr(check->types, type, sizeof check->types) != NULL)
+                all->rows[type] |= UINT32_C(1) << row;
+    }
     codec_arena_init(&all->arena);
 }
 
@@ -193,8 +194,8 @@ void proposal_close_registry(struct proposal_registry *all)
     all->is_closed = true;
     for (struct proposal *p = LIST_FIRST(&all->waiting), *next; p != NULL; p = next) {
         next = LIST_NEXT(p, link);
-        if (p->checks[p->row].cancel != NULL) {
-            p->checks[p->row].cancel(p);
+        if (all->checks[p->row].cancel != NULL) {
+            all->checks[p->row].cancel(p);
             proposal_resume(p, ASSENT_SHUTDOWN, NULL);
         }
     }

@@ -53,9 +53,8 @@ struct proposal {
         uint64_t arrived_ms, expansion_bytes;
     } ticket; /* of throttle.c, which holds it until the end */
     /* private */
-    const struct proposal_check *checks;
     uint32_t row;
-    uint32_t skipped, watchers; /* one bit for each row */
+    uint32_t rows, watchers; /* one bit for each row that checks it, and for each that watches its end */
     proposal_cb cb;
     struct assent_bytes copy; /* of the caller's command, or empty */
     void *replacement;        /* the memory of `bytes` after proposal_replace() */
@@ -65,6 +64,8 @@ struct proposal {
 
 /* What the proposals of a node share.  All fields are private. */
 struct proposal_registry {
+    const struct proposal_check *checks;
+    uint32_t rows[COMMAND_NR]; /* that check each type of command */
     LIST_HEAD(, proposal) waiting;
     struct codec_arena arena;
     struct command command;
@@ -72,14 +73,16 @@ struct proposal_registry {
     bool is_closed;
 };
 
-void proposal_init_registry(struct proposal_registry *all);
+/* `checks` is the table, and is static. */
+void proposal_init_registry(struct proposal_registry *all, const struct proposal_check *checks);
 /* After the log has closed, and before the databases do.  Those that wait end with SHUTDOWN. */
 void proposal_close_registry(struct proposal_registry *all);
 
-/* Pass a valid `command` (copied) through `checks`, except the rows in `skipped`, and propose it.  Unless it
- * returns ASSENT_OK, `cb` never fires, and `why` may have a message that must be used at once. */
-[[nodiscard]] int proposal_start(struct proposal *p, struct node *node, const struct proposal_check *checks,
-                                 uint32_t skipped, struct assent_bytes command, proposal_cb cb);
+/* The one entrance to the log.  Pass a valid `command` (copied) through the checks, and propose it.
+ * `skipped` has the bit `1 << row` of each check that does not apply.  Unless it returns ASSENT_OK, `cb`
+ * never fires, and `why` may have a message that must be used at once. */
+[[nodiscard]] int proposal_start(struct proposal *p, struct node *node, uint32_t skipped,
+                                 struct assent_bytes command, proposal_cb cb);
 
 /* ---- for the checks ---- */
 

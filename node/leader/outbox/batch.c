@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "common/codec/bytes.h"
+#include "node/leader/checks/proposal.h"
 #include "node/replica/context.h"
 #include "statemachine/discards.h"
 
@@ -109,7 +110,7 @@ static bool propose_command(struct relay_table *t, struct entry *entry, const st
 {
     entry->proposal.data = entry;
     if (status == ASSENT_OK)
-        status = t->relay->propose(&entry->proposal, t->relay->node, 0, codec_written(command), on_applied);
+        status = proposal_start(&entry->proposal, t->relay->node, 0, codec_written(command), on_applied);
     if (status == ASSENT_OK)
         t->callbacks++;
     else

@@ -233,9 +233,9 @@ void relay_reload(struct relay *relay)
     relay_schedule(relay);
 }
 
-void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode, relay_propose_fn propose)
+void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode)
 {
-    *relay = (struct relay){.node = node, .encode = encode, .propose = propose};
+    *relay = (struct relay){.node = node, .encode = encode};
     (void)uv_timer_init(node->loop, &relay->timer);
     relay->timer.data = relay;
 }

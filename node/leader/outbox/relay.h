@@ -32,7 +32,8 @@
 #include <sys/queue.h>
 
 #include "node/databases/outbox_table.h"
-#include "node/leader/checks/proposal.h"
+
+struct node;
 
 /* Write the command that submits a row, whose `cells` are those of enum outbox_column.  `after` is the
  * xid that must have been submitted first, or empty.  `may_have_run` is that of sm_outbox_may_have_run().  On
@@ -40,10 +41,6 @@
 typedef int (*relay_encode_fn)(struct node *node, const struct sm_outbox *outbox,
                                const struct assent_bytes *cells, struct assent_bytes after, bool may_have_run,
                                struct codec_writer *out, char why[OUTBOX_ERROR_BYTES]);
-
-/* propose_command() of node/leader/propose.h, whose table includes checks of this folder. */
-typedef int (*relay_propose_fn)(struct proposal *p, struct node *node, uint32_t skipped,
-                                struct assent_bytes command, proposal_cb cb);
 
 /* Of all tables, as the leader last counted them. */
 struct relay_metrics {
@@ -66,7 +63,6 @@ struct relay_search {
 struct relay {
     struct node *node;
     relay_encode_fn encode;
-    relay_propose_fn propose;
     uv_timer_t timer;
     bool leads, closed;
     uint64_t term;
@@ -77,7 +73,7 @@ struct relay {
     struct relay_search search;
 };
 
-void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode, relay_propose_fn propose);
+void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode);
 /* This node leads and may call databases, or does not any more. */
 void relay_set_role(struct relay *relay, bool leads);
 /* Ends what is under way.  Call it before the databases close. */
