@@ -139,13 +139,14 @@ static void a_command_tells_the_level_it_needs(void **state)
         uint32_t type;
         const char *args;
         uint32_t level;
-    } rows[] = {{COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'a','outcome':'success','op':'action'}", 0},
-                {COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'a','outcome':'failure','token':1}", 29},
-                {COMMAND_MESSAGE_CANCEL, "{'xid':'t'}", 29}};
+    } rows[] = {{COMMAND_LAMPORT_TICK, "{'clock':'c','count':1}", 0},
+                {COMMAND_LAMPORT_TICK, "{'clock':'c','confined':true}", 30},
+                {COMMAND_MESSAGE_DISCARD, "{'key':1,'step':2}", 30}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct command c;
         sm_encode(&w, false, rows[i].type, NULL, rows[i].args);
-        assert_int_equal(decode(false, &c), ASSENT_OK);
+        assert_int_equal(command_decode(&a, codec_written(&w), false, false, &c, why, sizeof why),
+                         ASSENT_OK);
         assert_int_equal(c.level, rows[i].level);
     }
 }
