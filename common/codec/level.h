@@ -130,6 +130,9 @@ enum {
     LEVEL_NO_EMPTY_VALUES = 30,      /* an empty filter value or query URL is refused */
     LEVEL_NAMESPACE_CLOCKS = 30,     /* new sequences, clocks and versions belong to their namespace */
     LEVEL_WAITS_IN_HEADS = 30,       /* a large step stores its acknowledgeMs before its payload */
+    LEVEL_ANNOUNCED_QUERIES = 30,    /* a step may store the query of its caller, whose row then decides */
+    LEVEL_STEP_HISTORY = 30,         /* a branch records when it ran, why it failed, and what was undone */
+    LEVEL_SENDER_KEYS = 30,          /* a message or a saga may have a key that signs its calls */
     LEVEL_PREVIOUS_RELEASE = 29,     /* the newest level of the previous release */
     LEVEL_NEWEST = 30
 };
