@@ -129,6 +129,7 @@ add_library(assent_statemachine STATIC
     transactions/saga/saga_plan.c
     transactions/saga/wait_step.c
     transactions/seata.c
+    transactions/sender_key.c
     transactions/shrink.c
     transactions/statistics.c
     transactions/on_demand.c

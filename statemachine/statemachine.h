@@ -300,6 +300,7 @@ struct sm_work {
     struct assent_bytes headers;      /* of the branch; walk with sm_work_header(); empty: none */
     struct assent_bytes txn_headers;  /* of all calls of the transaction; the branch's go first */
     struct assent_bytes signing_key;  /* of a declared step, perhaps encrypted; empty: it is none */
+    struct assent_bytes sender_key;   /* of a message or a saga, perhaps encrypted; empty: none */
     uint32_t timeout_ms;              /* 0: the executor's default */
     enum sm_style style;
     enum sm_protocol protocol;

@@ -47,10 +47,11 @@ uint32_t call_timeout_ms(const struct executor *ex, const struct sm_work *work)
 
 struct call_form_options call_make_form_options(const struct executor *ex, const struct sm_work *work)
 {
+    const bool signs = ex->config.keys != NULL || work->signing_key.size > 0 || work->sender_key.size > 0;
     return (struct call_form_options){
         .seal = ex->config.seal,
         .keys = ex->config.keys,
-        .signed_ms = ex->config.keys != NULL || work->signing_key.size > 0 ? executor_wall_us(ex) / 1000 : 0,
+        .signed_ms = signs ? executor_wall_us(ex) / 1000 : 0,
         .timeout_ms = call_timeout_ms(ex, work),
     };
 }

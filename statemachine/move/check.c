@@ -88,8 +88,7 @@ static void check_transaction_row(const struct record *r)
     struct assent_bytes key = r->key;
     require_xid(take_key_text(&key), r->ns);
     const uint8_t kind = row_take_u8(&key);
-    row_require(kind >= TXN_ROW_HEAD && kind <= TXN_ROW_SUBMITTED &&
-                (kind == TXN_ROW_CHILD || key.size == 0));
+    row_require(kind >= TXN_ROW_HEAD && kind < TXN_ROW_NR && (kind == TXN_ROW_CHILD || key.size == 0));
     if (kind == TXN_ROW_HEAD) {
         check_head(r);
     } else if (kind == TXN_ROW_CHILD) {
@@ -100,6 +99,8 @@ static void check_transaction_row(const struct record *r)
         row_require(kind == TXN_ROW_HEADERS ? texts % 2 == 0 : texts >= 3);
     } else if (kind == TXN_ROW_SUBMITTED) {
         row_require(r->value.size == 2 * sizeof(uint32_t));
+    } else if (kind == TXN_ROW_SENDER_KEY) {
+        row_require(r->value.size <= STEP_KEY_BYTES_MAX);
     }
 }
 

@@ -218,6 +218,8 @@ static void shrink_head(struct apply *a, struct assent_bytes xid, struct txn *t)
         txn_remove_row(a->txn, xid, TXN_ROW_CUSTOM);
     if (t->headers)
         txn_remove_row(a->txn, xid, TXN_ROW_HEADERS);
+    if (t->has_sender_key)
+        txn_remove_row(a->txn, xid, TXN_ROW_SENDER_KEY);
     txn_unlist(a->txn, xid, t);
     if (!nested)
         t->business_key = nothing;

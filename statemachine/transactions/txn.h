@@ -28,6 +28,7 @@
  * Keys and values (branches: branch.h, finding them: txn_index.h, due calls: work.h)
  *   TXNS  xid 0 HEAD                                everything small, rewritten at each step
  *   TXNS  xid 0 CUSTOM, HEADERS, CALLBACK, RESULT   written once
+ *   TXNS  xid 0 SENDER_KEY                          likewise (sender_key.h)
  *   TXNS  xid 0 NAMES                               of its branches, once it has shrunk (shrink.h)
  *   TXNS  xid 0 CHILD xid                           nested in it: is it waited for? (nest.c) */
 #ifndef STATEMACHINE_TXN_H
@@ -175,6 +176,7 @@ struct txn {
     enum txn_order order;
     enum txn_wait waits_for;
     bool headers;             /* has headers for all calls */
+    bool has_sender_key;      /* which signs its HTTP calls: sender_key.h */
     bool keeps_results;       /* a branch has keepResult */
     bool steps;               /* it owns declared steps, or one was registered through it: step.h */
     bool default_owner;       /* `owner` is the application that sent the begin, which named none */
@@ -225,7 +227,9 @@ enum txn_row_kind {
     TXN_ROW_RESULT = 5,   /* of a workflow */
     TXN_ROW_CHILD = 6,    /* + xid of a nested transaction */
     TXN_ROW_NAMES = 7,
-    TXN_ROW_SUBMITTED = 8 /* the digests of a submission that its branches no longer show (shrink.h) */
+    TXN_ROW_SUBMITTED = 8, /* the digests of a submission that its branches no longer show (shrink.h) */
+    TXN_ROW_SENDER_KEY = 9,
+    TXN_ROW_NR
 };
 struct assent_bytes txn_row_get(struct store_txn *store, struct assent_bytes xid, enum txn_row_kind kind);
 void txn_row_put(struct store_txn *store, struct assent_bytes xid, enum txn_row_kind kind,

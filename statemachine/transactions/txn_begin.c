@@ -13,6 +13,7 @@
 #include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/sender_key.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/txn_begin.h"
@@ -101,7 +102,7 @@ int txn_parse(struct apply *a, struct txn *t, enum txn_mode absent, uint32_t opt
         return refuse(a, ASSENT_INVALID, "businessType, businessKey, owner or traceparent is too long");
     t->custom = arg_bytes(c, TXN_BEGIN_CUSTOM_DATA).size > 0;
     t->incarnation = txn_choose_incarnation(a, t->mode);
-    return ASSENT_OK;
+    return sender_key_parse(a, t);
 }
 
 static int name_order(const void *pa, const void *pb)
@@ -278,6 +279,8 @@ void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const st
         txn_row_put(a->txn, xid, TXN_ROW_CUSTOM, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
     if (t->headers)
         branch_headers_put(a->txn, xid, codec_at(a->command->args, options + OPTION_HEADERS));
+    if (t->has_sender_key)
+        txn_row_put(a->txn, xid, TXN_ROW_SENDER_KEY, sender_key_get_argument(a));
     if (t->deadline_us != 0)
         timer_set(a->txn, t->deadline_us, TIMER_TXN, xid);
 }

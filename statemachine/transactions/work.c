@@ -271,6 +271,8 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->result = NULL;
     out->n_sources = 0;
     out->signing_key = (struct assent_bytes){NULL, 0};
+    out->sender_key = t->has_sender_key && bytes_max > 0 ? txn_row_get(w->txn, out->xid, TXN_ROW_SENDER_KEY)
+                                                         : (struct assent_bytes){NULL, 0};
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The callbacks of declared steps and the query of a caller: their signature, their order, and which response counts.
+Also the signature that the sender of a message or a saga asks for.
 
     steps.py BUILD"""
 import hashlib
@@ -8,12 +9,21 @@ import json
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 from node import Cluster, Participant, until
 
 KEY = "5e" * 32
+SECRET = "the secret of the cluster"
 SIGNED = ["Assent-Xid", "Assent-Namespace", "Assent-Encoding", "Assent-Branch", "Assent-Op", "Assent-Token",
           "Assent-Incarnation"]
+
+
+def is_signed(call, header, key):
+    parts = dict(part.split("=", 1) for part in call.headers[header].split(","))
+    lines = [parts["t"], "POST", call.path] + [call.headers.get(name, "") for name in SIGNED]
+    digest = hmac.new(key.encode(), "".join(f"{line}\n" for line in lines).encode() + call.body, hashlib.sha256)
+    return digest.hexdigest() == parts["v3"]
 
 
 class Service:
@@ -23,11 +33,9 @@ class Service:
 
     @classmethod
     def take_call(cls, call):
-        parts = dict(part.split("=", 1) for part in call.headers["Assent-Signature"].split(","))
-        lines = [parts["t"], "POST", call.path] + [call.headers.get(name, "") for name in SIGNED]
-        digest = hmac.new(KEY.encode(), "".join(f"{line}\n" for line in lines).encode() + call.body, hashlib.sha256)
         status, response = cls.status, cls.response
-        cls.calls.append((call.headers["Assent-Branch"], digest.hexdigest() == parts["v3"], json.loads(call.body), response))
+        signed = is_signed(call, "Assent-Signature", KEY)
+        cls.calls.append((call.headers["Assent-Branch"], signed, json.loads(call.body), response))
         return status, response
 
 
@@ -66,10 +74,59 @@ def check_queries(cluster, url):
         assert KEY not in json.dumps(cluster.call("GET", f"/transaction/{xid}"))
 
 
+class Receiver:
+    calls = []
+
+    @classmethod
+    def take_call(cls, call):
+        signed = "Assent-Sender-Signature" in call.headers and is_signed(call, "Assent-Sender-Signature", KEY)
+        cls.calls.append((call.headers["Assent-Xid"], call.path, signed, is_signed(call, "Assent-Signature", SECRET)))
+        return {"/refuse": 409, "/broken": 500}.get(call.path, 200), b"{}"
+
+
+def check_senders(cluster, url):
+    def run(route, xid, **fields):
+        body = {"xid": xid, "signingKey": KEY, **fields}
+        return cluster.call("POST", f"{route}?waitMs=60000", body)
+
+    def list_calls(xid):
+        assert KEY not in json.dumps(cluster.call("GET", f"/transaction/{xid}"))
+        return [call[1:] for call in Receiver.calls if call[0] == xid]
+
+    steps = [{"actionUrl": f"{url}/paid?a=%20", "payload": {"order": 7}}]
+    assert run("/transaction/message", "whole", steps=steps)["status"] == "COMMITTED"
+    assert not run("/transaction/message", "whole", steps=steps, signingKey="0" * 64)["created"], "the key was rotated"
+    assert list_calls("whole") == [("/paid?a=%20", True, True)]
+
+    run("/transaction/message", "unsigned", steps=steps, signingKey=None)
+    assert list_calls("unsigned") == [("/paid?a=%20", False, True)]
+
+    cluster.call("POST", "/topics/orders", {"url": f"{url}/subscriber"})
+    prepared = {"steps": [{"actionUrl": "topic://orders"}], "queryUrl": f"{url}/query", "timeoutMs": 1}
+    cluster.call("POST", "/transaction/message/prepare", {"xid": "asked", "signingKey": KEY, **prepared})
+    assert cluster.call("GET", "/transaction/status/asked?waitMs=60000")["status"] == "COMMITTED"
+    assert list_calls("asked") == [("/query", True, True), ("/subscriber", True, True)]
+
+    saga = [{"actionUrl": f"{url}/refuse", "compensateUrl": f"{url}/undo"}]
+    assert run("/transaction/saga", "saga", steps=saga)["status"] == "ROLLED_BACK"
+    assert list_calls("saga") == [("/refuse", True, True), ("/undo", True, True)]
+
+    cluster.call("POST", "/transaction/message", {"xid": "fixed", "signingKey": KEY, "steps": [{"actionUrl": f"{url}/broken"}]})
+    correction = {"branch": "01", "url": f"{url}/repaired", "payload": [1], "by": "ann", "reason": "a typo"}
+    cluster.call("POST", "/transaction/fixed/correct", correction)
+    assert cluster.call("GET", "/transaction/status/fixed?waitMs=60000")["status"] == "COMMITTED"
+    assert list_calls("fixed")[-1] == ("/repaired", True, True)
+
+
 def main(build):
-    with Participant(Service.take_call) as server, tempfile.TemporaryDirectory() as folder:
+    with (Participant(Service.take_call) as server, Participant(Receiver.take_call) as receiver,
+          tempfile.TemporaryDirectory() as folder):
+        Path(folder, "secret").write_text(SECRET)
+        Path(folder, "secret").chmod(0o600)
         subprocess.run([f"{build}/client/ctl/assentctl", "key", "new", f"{folder}/keys"], check=True, stdout=subprocess.DEVNULL)
-        with Cluster(build, options=["--seal-key-file", f"{folder}/keys"]) as cluster:
+        options = ["--seal-key-file", f"{folder}/keys", "--branch-secret", f"{receiver.url}={folder}/secret"]
+        with Cluster(build, options=options) as cluster:
+            check_senders(cluster, receiver.url)
             check_callbacks(cluster, f"{server.url}/assent/steps/reserve")
             check_queries(cluster, f"{server.url}/assent/steps/assent-caller")
             for path in cluster.folder.rglob("*"):

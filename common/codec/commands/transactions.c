@@ -4,6 +4,7 @@
 #include "common/codec/commands/fields.h"
 #include "common/codec/commands/message_wait.h"
 #include "common/codec/commands/outbox_row.h"
+#include "common/codec/commands/sender_key.h"
 #include "common/codec/parameters.h"
 #include "common/codec/values.h"
 
@@ -177,6 +178,9 @@ static const struct field saga_step_fields[] = {
     [SAGA_STEP_TOMBSTONE] = BOOL("tombstone", 0),
     END,
 };
+#define SENDER_KEY                                                                                           \
+    TEXT("signingKey", FIELD_BODY | FIELD_SECRET | FIELD_VOLATILE | SINCE(LEVEL_SENDER_KEYS),                \
+         STEP_KEY_BYTES_MAX)
 static const struct field saga_submit_fields[] = {
     HEAD_FIELDS("SAGA"),
     [SAGA_SUBMIT_STEPS] = OBJECTS("steps", FIELD_WANTED, ASSENT_BRANCHES_MAX, saga_step_fields),
@@ -191,6 +195,7 @@ static const struct field saga_submit_fields[] = {
         UINT("rowCreatedUs", FIELD_INTERNAL | SINCE(LEVEL_ROWS_NAME_SAGAS), INT64_MAX),
     [SAGA_SUBMIT_OF_ROW + OF_ROW_MAY_HAVE_RUN] =
         BOOL("rowMayHaveRun", FIELD_INTERNAL | SINCE(LEVEL_RESTORED_ROWS)),
+    [SAGA_SUBMIT_SIGNING_KEY] = SENDER_KEY,
     END,
 };
 #define MESSAGE_FIELDS(steps)                                                                                \
@@ -208,6 +213,7 @@ static const struct field message_prepare_fields[] = {
     [MESSAGE_APPLICATION] = APPLICATION,
     [MESSAGE_WAIT_FOR] = XID("waitFor", 0),
     [MESSAGE_WAIT_FOR_BRANCH] = NAME("waitForBranch", 0),
+    [MESSAGE_PREPARE_SIGNING_KEY] = SENDER_KEY,
     END,
 };
 /* Without steps it is one that was prepared. */
@@ -217,6 +223,7 @@ static const struct field message_submit_fields[] = {
     [MESSAGE_AFTER] = XID("after", FIELD_INTERNAL),
     [MESSAGE_DATABASE_LOCATION] = BOOL("unused", FIELD_INTERNAL),
     [MESSAGE_APPLICATION] = APPLICATION,
+    [MESSAGE_SUBMIT_SIGNING_KEY] = SENDER_KEY,
     END,
 };
 static const struct field outbox_register_fields[] = {

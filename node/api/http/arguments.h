@@ -15,7 +15,7 @@ struct argument_source {
     bool use_body; /* arguments are in the body (POST), else in the query string */
 };
 
-#define ARGUMENTS_MAX 32
+#define ARGUMENTS_MAX 36
 
 /* One value, where it was found. */
 struct argument {

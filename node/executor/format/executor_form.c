@@ -276,19 +276,30 @@ static int jsonrpc_form(struct call_form *f, const struct sm_work *work, const c
     return f->body != NULL ? ASSENT_OK : ASSENT_INVALID;
 }
 
-/* Behind our own headers, which it covers.  False: a sentence in the form's `why`. */
+/* With a key of the transaction, which may be encrypted.  False: a sentence in the form's `why`. */
+static bool sign_with_key(struct call_form *f, const struct call_form_options *options,
+                          const struct signature_call *call, struct assent_bytes key, const char *header,
+                          char value[SIGNATURE_BYTES_MAX])
+{
+    uint8_t opened[STEP_KEY_BYTES_MAX];
+    assert(key.size <= sizeof opened);
+    if (!call_unseal(options->seal, call->ns, &key, opened, f->why, sizeof f->why))
+        return false;
+    if (signature_make_with_key(key, call, options->signed_ms, value))
+        call_form_header(f, bytes_of(header), bytes_of(value));
+    return true;
+}
+
+/* Behind our own headers, which they cover.  False: a sentence in the form's `why`. */
 static bool put_signature(struct call_form *f, const struct call_form_options *options,
                           const struct sm_work *work)
 {
     const struct caller_request *r = &f->request;
-    struct assent_bytes ns, key = work->signing_key;
-    uint8_t opened[STEP_KEY_BYTES_MAX];
-    if (options->keys == NULL && key.size == 0)
+    const bool signs_for_sender = work->sender_key.size > 0 && !r->grpc && !broker_url_is(work->url);
+    struct assent_bytes ns;
+    if (options->keys == NULL && work->signing_key.size == 0 && !signs_for_sender)
         return true;
-    assert(key.size <= sizeof opened);
     (void)sm_work_xid(work, &ns);
-    if (key.size > 0 && !call_unseal(options->seal, ns, &key, opened, f->why, sizeof f->why))
-        return false;
     struct signature_call call = {.url = r->url, .ns = ns, .method = r->get ? "GET" : "POST"};
     if (!r->get)
         call.body = r->body;
@@ -301,10 +312,12 @@ static bool put_signature(struct call_form *f, const struct call_form_options *o
         call.target = describe_body(f, work);
     }
     call_headers_select_signed(&f->own, &call);
-    if (key.size > 0 ? signature_make_with_key(key, &call, options->signed_ms, f->signature)
-                     : signature_make(options->keys, &call, options->signed_ms, f->signature))
+    if (work->signing_key.size > 0)
+        return sign_with_key(f, options, &call, work->signing_key, "Assent-Signature", f->signature);
+    if (signature_make(options->keys, &call, options->signed_ms, f->signature))
         call_form_header(f, bytes_of("Assent-Signature"), bytes_of(f->signature));
-    return true;
+    return !signs_for_sender ||
+           sign_with_key(f, options, &call, work->sender_key, "Assent-Sender-Signature", f->sender_signature);
 }
 
 /* What a branch of DTM's clients reads of its call when that comes by gRPC. */

@@ -25,7 +25,7 @@ struct call_form {
     struct caller_request request; /* borrows from here and from the work */
     struct caller_header headers[CALLER_HEADERS_MAX];
     struct call_headers own;
-    char grpc_timeout[16], signature[SIGNATURE_BYTES_MAX];
+    char grpc_timeout[16], signature[SIGNATURE_BYTES_MAX], sender_signature[SIGNATURE_BYTES_MAX];
     size_t url_size;
     char url[CALLER_URL_BYTES_MAX];
     char *secrets; /* values of headers that were sealed; NULL: none */

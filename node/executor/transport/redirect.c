@@ -55,7 +55,7 @@ static bool may_leave_origin(const struct caller_request *request, const struct 
         if (header_is(h->name, of_grpc[i]))
             return true;
     if (h->name.size >= strlen(own) && header_is((struct assent_bytes){h->name.base, strlen(own)}, own))
-        return !header_is(h->name, "Assent-Signature");
+        return !header_is(h->name, "Assent-Signature") && !header_is(h->name, "Assent-Sender-Signature");
     return header_is(h->name, "Content-Type") ||
            (header_is(h->name, "Accept") && header_is(h->value, "application/json"));
 }

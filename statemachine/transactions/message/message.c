@@ -31,6 +31,7 @@
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/sender_key.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_begin.h"
@@ -430,6 +431,8 @@ static int message_take(struct apply *a, bool prepare)
         return refuse(a, ASSENT_INVALID, "orderingKey: a prepared message gets its key with the prepare");
     if (alone && (!found || there.mode != TXN_MODE_MESSAGE))
         return txn_not_found(a, xid);
+    if (alone && there.status == TXN_ACTIVE && !there.has_sender_key && sender_key_get_argument(a).size > 0)
+        return refuse(a, ASSENT_INVALID, "signingKey: a prepared message gets its key with the prepare");
     if (!found || !same) {
         int rv = head_parse(a, &t);
         if (rv == ASSENT_OK && found)

@@ -144,6 +144,7 @@ static const struct {
     {COMMAND_SAGA_SUBMIT, "{'application':'a'}"},
     {COMMAND_SAGA_SUBMIT, "{'ofRow':'r'}"},
     {COMMAND_SAGA_SUBMIT, "{'ofRow':'r','rowCreatedUs':7,'rowMayHaveRun':true}"},
+    {COMMAND_SAGA_SUBMIT, "{'signingKey':'k'}"},
     {COMMAND_TXN_RESUME, "{'xid':'x','move':'skip','by':'ann','reason':'r','branch':'b'}"},
     {COMMAND_TXN_RESUME, "{'xid':'x','move':'back','by':'ann','reason':'r',"
                          "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
@@ -162,6 +163,7 @@ static const struct {
      "{'orderingKey':'k','resource':'r','databaseIdentity':'i','databaseLocation':'l'}"},
     {COMMAND_MESSAGE_PREPARE, "{'application':'a'}"},
     {COMMAND_MESSAGE_PREPARE, "{'waitFor':'p','waitForBranch':'01'}"},
+    {COMMAND_MESSAGE_PREPARE, "{'signingKey':'k'}"},
     {COMMAND_MESSAGE_REQUEUE, "{'xid':'x'}"},
     {COMMAND_MESSAGE_CANCEL, "{'xid':'x','reason':'r'}"},
     {COMMAND_MESSAGE_DISCARD, "{'key':1,'step':2}"},
@@ -171,6 +173,7 @@ static const struct {
     {COMMAND_MESSAGE_SUBMIT, "{'xid':'x','orderingKey':'k'}"},
     {COMMAND_MESSAGE_SUBMIT, "{'steps':[{'payloadBase64':'AA==','keyBase64':'AQ==','tombstone':true}]}"},
     {COMMAND_MESSAGE_SUBMIT, "{'xid':'x','ofRow':'shop','after':'w','application':'a'}"},
+    {COMMAND_MESSAGE_SUBMIT, "{'signingKey':'k'}"},
     {COMMAND_WORKFLOW_PREPARE,
      "{'xid':'x','name':'n','callbackUrl':'http://h/w','data':{'a':1}," OPTIONS "}"},
     {COMMAND_WORKFLOW_PREPARE, "{'xid':'x','traceparent':'t','tracestate':'a=1,b=2'}"},

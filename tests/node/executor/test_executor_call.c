@@ -407,6 +407,12 @@ static void user_headers_do_not_follow_a_redirect_elsewhere(void **state)
         for (size_t k = 0; k < sizeof(gone) / sizeof(gone[0]); k++)
             assert_null(strstr(w->q.last, gone[k]));
     }
+    world_run(w, COMMAND_MESSAGE_SUBMIT,
+              "{'xid':'m','signingKey':'%032d','steps':[{'actionUrl':'http://127.0.0.1:%u%s'}]}", 0, w->p.port,
+              path);
+    until(w, world_stands(w, "m", "COMMITTED"));
+    assert_non_null(strstr(w->p.last, "\r\nAssent-Sender-Signature: t="));
+    assert_null(strstr(w->q.last, "Signature"));
 }
 
 /* The participant computes what the request says: the target may differ from the URL. */

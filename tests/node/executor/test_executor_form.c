@@ -476,6 +476,27 @@ static void a_call_is_signed_as_it_is_sent(void **state)
     unlink(path);
 }
 
+static void only_http_calls_have_the_signature_of_their_sender(void **state)
+{
+    static const struct {
+        const char *url;
+        bool is_signed;
+    } rows[] = {{"https://h/p", true}, {"grpc://h:1/a.B/C", false}, {"kafka://events/orders", false}};
+    const struct call_form_options options = {.signed_ms = 1, .timeout_ms = 1000};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct sm_work w = work(SM_STYLE_NATIVE, "MESSAGE", SM_OP_ACTION);
+        struct call_form f;
+        const char *why = NULL;
+        w.url = bytes_of(rows[i].url);
+        w.sender_key = bytes_of("0123456789abcdef0123456789abcdef");
+        assert_int_equal(call_form_open(&f, &options, &w, &why), ASSENT_OK);
+        assert_int_equal(header(&f, "Assent-Sender-Signature") != NULL, rows[i].is_signed);
+        assert_null(header(&f, "Assent-Signature"));
+        call_form_close(&f);
+    }
+}
+
 static void keys_are_checked(void **state)
 {
     static const struct {
@@ -520,6 +541,7 @@ int main(void)
         T(the_published_signatures_hold),
         T(no_signature_fits_another_call),
         T(a_call_is_signed_as_it_is_sent),
+        T(only_http_calls_have_the_signature_of_their_sender),
         T(keys_are_checked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -543,6 +543,24 @@ static void other_commands_leave_a_message_alone(void **state)
     assert_int_equal(report_attempt(h, "01", SM_OP_ACTION, 0, SM_OUTCOME_SUCCESS), ASSENT_REPORT_STALE);
 }
 
+static void a_signing_key_comes_with_the_first_request(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'t','signingKey':'short'," TWO "}"),
+                     ASSENT_INVALID);
+    assert_int_equal(
+        sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'t','headers':{'assent-sender-signature':'x'}," TWO "}"),
+        ASSENT_INVALID);
+    ok(h, COMMAND_MESSAGE_PREPARE, PREPARED);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'t','signingKey':'%032d'}", 1), ASSENT_INVALID);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_PREPARE, "{'xid':'u','signingKey':'%032d'," TWO "}", 1),
+                     ASSENT_OK);
+    sm_reincarnate(h);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_PREPARE, "{'xid':'u','signingKey':'%032d'," TWO "}", 2),
+                     ASSENT_OK);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'u','signingKey':'%032d'}", 2), ASSENT_OK);
+}
+
 static void a_finished_message_goes_after_retention(void **state)
 {
     struct sm_harness *h = *state;
@@ -587,6 +605,7 @@ int main(void)
         T(an_xid_alone_names_a_message_that_is_there),
         T(a_bad_message_changes_nothing),
         T(other_commands_leave_a_message_alone),
+        T(a_signing_key_comes_with_the_first_request),
         T(a_finished_message_goes_after_retention),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
