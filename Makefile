@@ -218,8 +218,7 @@ step-chain: programs
 
 conformance: programs
 	@deploy/setup.sh integration
-	@for database in postgresql mariadb; do for tls in '' --tls; do \
-		tests/conformance/run.py $(RELEASE) go java python typescript --database $$database $$tls || exit; done; done
+	@tests/conformance/run.py $(RELEASE) go java python typescript --complete
 
 broker-sagas: programs
 	@deploy/setup.sh integration

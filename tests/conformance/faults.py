@@ -24,7 +24,7 @@ from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from points import Chain  # noqa: E402
 from processes import until  # noqa: E402
-from run import run_suite  # noqa: E402
+from runner import exit_with, run_suite  # noqa: E402
 from services import ENDS, Service, World  # noqa: E402
 from situations import add_to, check, list_undone  # noqa: E402
 
@@ -113,28 +113,28 @@ def check_kill(services, victim):
     check_fault(services, victim.kill, lambda *_: victim.revive())
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_caller_is_killed(caller, middle, last, _):
     check_kill((caller, middle, last), caller)
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_middle_service_is_killed(caller, middle, last, _):
     check_kill((caller, middle, last), middle)
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_last_service_is_killed(caller, middle, last, _):
     check_kill((caller, middle, last), last)
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_leader_is_killed(caller, middle, last, _):
     cluster = caller.world.cluster
     check_fault((caller, middle, last), cluster.kill_leader, lambda *_: cluster.start(), rolls_back=False)
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_caller_is_paused_beyond_the_timeout(caller, middle, last, _):
     def resume(chain, orders):
         try:
@@ -146,13 +146,13 @@ def the_caller_is_paused_beyond_the_timeout(caller, middle, last, _):
     check_fault((caller, middle, last), lambda: caller.process.send_signal(signal.SIGSTOP), resume)
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_database_server_is_killed(caller, middle, last, _):
     server = caller.world.server
     check_fault((caller, middle, last), server.kill, lambda *_: server.start())
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_response_to_the_commit_is_lost(caller, middle, last, _):
     def restart_caller(port):
         caller.kill()
@@ -192,7 +192,7 @@ def skip_refused_cancel(world, xid):
     world.cluster.ctl("txn", "skip", xid, "--branch", branch, *WHY, check=True)
 
 
-@add_to(FAULTS)
+@add_to(FAULTS, is_exclusive=True)
 def the_row_decides_after_a_restore(caller, middle, last, id):
     """The backup has an order on each side of its commit, and both commit later.  Then the first one's row is pruned."""
     world = caller.world
@@ -230,7 +230,6 @@ def main():
     parser.add_argument("languages", nargs="+", choices=languages, help="at least three")
     parser.add_argument("--database", choices=["postgresql", "mariadb"], default="postgresql")
     parser.add_argument("--only", default="", metavar="PATTERN", help="a regular expression for 'CALLER: FAULT'")
-    parser.add_argument("--keep-going", action="store_true", help="do not stop at the first failure")
     arguments = parser.parse_args()
     if len(set(arguments.languages)) < 3:
         parser.error("an order needs services in three languages")
@@ -242,8 +241,8 @@ def main():
         world = World(cluster, server, commands)
         runs = [(fault, chain) for fault, chain in list_runs(world, commands)
                 if re.search(arguments.only, f"{chain[0].language}: {fault.__name__}")]
-        has_passed = run_suite(world, runs, arguments.keep_going)
-    sys.exit(0 if has_passed else 1)
+        failures = run_suite(world, runs)
+    exit_with(failures)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import http.client
 import http.server
 import json
 import threading
+from collections.abc import Callable
 
 from processes import PATIENCE_S, free_ports
 
@@ -22,6 +23,11 @@ class Request:
     def json(self):
         return json.loads(self.body)
 
+    def with_fields(self, **fields):
+        """A copy with other members of its JSON body.  None removes one."""
+        body = {name: value for name, value in (self.json() | fields).items() if value is not None}
+        return dataclasses.replace(self, body=json.dumps(body).encode())
+
 
 @dataclasses.dataclass
 class Response:
@@ -37,6 +43,12 @@ def copy_headers(headers):
     return {name.lower(): value for name, value in headers if name.lower() not in DROPPED_HEADERS}
 
 
+def change_headers(message, changes):
+    """A copy of a request or response.  None removes a header."""
+    return dataclasses.replace(message, headers={name: value for name, value in (message.headers | changes).items()
+                                                 if value is not None})
+
+
 def send(port, request, tls=None):
     """None if there is no response."""
     link = (http.client.HTTPSConnection("127.0.0.1", port, timeout=PATIENCE_S, context=tls) if tls else
@@ -49,6 +61,18 @@ def send(port, request, tls=None):
         return None
     finally:
         link.close()
+
+
+@dataclasses.dataclass(eq=False)
+class Rule:
+    path: str
+    handle: Callable
+    left: int
+    when: Callable | None
+    failures: list = dataclasses.field(default_factory=list)
+
+    def matches(self, request):
+        return self.left > 0 and self.path in request.path and (self.when is None or self.when(request))
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -90,35 +114,39 @@ class Proxy(http.server.ThreadingHTTPServer):
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
-        self.forward, self.rules, self.exchanges, self.failures, self.lock = forward, [], [], [], threading.Lock()
+        self.forward, self.rules, self.exchanges, self.lock = forward, [], [], threading.Lock()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def handle_error(self, *_):
         """A killed service resets its connections."""
 
+    def find_rule(self, request):
+        return next((rule for rule in list(self.rules) if rule.matches(request)), None)
+
     def respond(self, request):
         with self.lock:
-            rule = next((rule for rule in self.rules if rule["path"] in request.path and rule["left"] > 0), None)
-            if rule:
-                rule["left"] -= 1
+            if rule := self.find_rule(request):
+                rule.left -= 1
         try:
-            response = rule["handle"](request) if rule else self.forward(request)
+            response = rule.handle(request) if rule else self.forward(request)
         except Exception as error:
-            self.failures.append(error)
+            if rule:
+                rule.failures.append(error)
             raise
         self.exchanges.append((request, response))
         return response
 
     @contextlib.contextmanager
-    def intercept(self, path, handle, times=1):
-        """`handle` replaces `forward` for the next requests whose path contains `path`.  At least one must come."""
-        self.rules.append(rule := {"path": path, "handle": handle, "left": times})
+    def intercept(self, path, handle, times=1, when=None, is_required=True):
+        """`handle` replaces `forward` for the next requests whose path contains `path`, and for which `when` holds."""
+        self.rules.append(rule := Rule(path, handle, times, when))
         try:
             yield
         finally:
             self.rules.remove(rule)
-        assert not self.failures, self.failures.pop()
-        assert rule["left"] < times, f"no request for {path} has come"
+            if rule.failures:
+                raise rule.failures[0]
+        assert rule.left < times or not is_required, f"no request for {path} has come"
 
     def lose_response(self, request):
         self.forward(request)
@@ -129,3 +157,38 @@ class Proxy(http.server.ThreadingHTTPServer):
 
     def find(self, path):
         return [(request, response) for request, response in self.exchanges if path in request.path]
+
+
+def split_batch(batch):
+    """The requests that its members would be alone."""
+    return [change_headers(Request("POST", f"/api/v1{member['path']}", batch.headers, json.dumps(member["body"]).encode()),
+                           {"idempotency-key": member.get("idempotencyKey"), "traceparent": member.get("traceparent")})
+            for member in batch.json()["requests"]]
+
+
+def join_responses(responses):
+    """If one is lost, all are."""
+    if None in responses:
+        return None
+    members = [response.json() | {"status": response.status} for response in responses]
+    return Response(200, responses[-1].headers, json.dumps({"success": True, "data": {"responses": members}}).encode())
+
+
+class Uplink(Proxy):
+    """A proxy in front of the cluster.  Its rules and its record treat each member of a batch as a request."""
+
+    def respond(self, request):
+        respond_alone = super().respond
+        if request.path != "/api/v1/batch":
+            return respond_alone(request)
+        members = split_batch(request)
+        if not self.find_rule(request) and any(map(self.find_rule, members)):
+            return join_responses([respond_alone(member) for member in members])
+        response = respond_alone(request)
+        if response and response.status == 200:
+            responses = [Response(one["status"], response.headers, json.dumps(one).encode())
+                         for one in response.json()["data"]["responses"]]
+        else:
+            responses = [response] * len(members)
+        self.exchanges.extend(zip(members, responses, strict=True))
+        return response

@@ -1,22 +1,44 @@
-"""What each library must get right.  A situation takes one service, or a caller and a called service."""
+"""The basic situations, and what all share.  A situation takes one service, or a caller and a called service."""
 import concurrent.futures
+import contextlib
 import dataclasses
 import hashlib
 import hmac
-import json
+import re
 import threading
 
 from processes import PATIENCE_S, until
-from proxy import Response
+from proxy import Response, change_headers
 from services import KEY, draw_id
 
 ALONE, PAIRED, KILLS = [], [], []
 FAIL = {"do": "fail"}
 ALL = 1000  # more requests than any situation makes
+NEVER_MS = 600_000  # a timeout that no wait outlasts
+INNODB_TRX = threading.Lock()
 
 
-def add_to(situations):
-    return lambda function: situations.append(function) or function
+def add_to(situations, when=lambda *services: True, is_exclusive=False, in_stacks=True):
+    """`when` selects the services.  Nothing runs beside an exclusive situation.  Without `in_stacks`, no adapter or router
+    can change the result."""
+    def add(function):
+        function.applies_to, function.is_exclusive, function.in_stacks = when, is_exclusive, in_stacks
+        situations.append(function)
+        return function
+
+    return add
+
+
+def are_new(*services):
+    return not any(service.is_old for service in services)
+
+
+def has_postgresql(service):
+    return service.world.server.resource["kind"] == "postgresql"
+
+
+def sign(key, *lines):
+    return hmac.new(key.encode(), "\n".join(lines).encode(), hashlib.sha256).hexdigest()
 
 
 def step(name, id, **more):
@@ -36,33 +58,61 @@ def check_end(service, id, status, events):
     check(service.read_events(id), events)
 
 
-def list_commands(service, since):
-    """The attempts of a request count once."""
-    paths = {request.headers.get("idempotency-key", request.path): request.path
-             for request, _ in service.uplink.exchanges[since:]}
-    return [path.partition("?")[0].removeprefix("/api/v1/transaction/") for path in paths.values() if "/transaction/" in path]
+def hide_query(shop, id):
+    """The cluster confirms no announcement to these steps, so their caller must delegate."""
+    def forward(request):
+        return shop.uplink.forward(request.with_fields(callerBranch=None, queryUrl=None, querySigningKey=None, queryPayload=None))
+
+    return shop.intercept_command(id, "step", forward, ALL)
+
+
+def forward_to_old_service(service, request):
+    """A service of release 0.6 ignores the announcement, and confirms none."""
+    response = service.gateway.forward(change_headers(request, {"assent-query": None}))
+    return response and change_headers(response, {"assent-announced": None})
+
+
+def imitate_old_service(service, when=None):
+    return service.gateway.intercept("/work", lambda request: forward_to_old_service(service, request), ALL, when)
+
+
+def find_called_xid(service, text):
+    """Of the transaction that has sent it a request with this text in its target."""
+    return re.search("parent=([^,]+)", service.gateway.find(text)[0][0].headers["assent-transaction"])[1]
+
+
+def end_caller_session(shop):
+    if has_postgresql(shop):
+        shop.execute("select pg_terminate_backend(pid, 60000) from pg_stat_activity "
+                     "where datname = current_database() and state = 'idle in transaction'")
+        return
+    # InnoDB renews this table only if nobody has read it for 0.1 s.
+    writers = ("do sleep(0.11); select id from information_schema.innodb_trx join information_schema.processlist "
+               "on id = trx_mysql_thread_id where db = database() and trx_rows_modified > 0")
+    with INNODB_TRX:
+        for number in until(lambda: shop.execute(writers), "the caller has written").split():
+            shop.execute(f"kill {number}")
+        until(lambda: not shop.execute(writers), "its session has ended")
 
 
 # ---- one service ----
 
 @add_to(ALONE)
 def a_commit_shows_its_confirm(shop, id):
-    since = len(shop.uplink.exchanges)
     check(shop.order(id, step("book", id), step("hold", id)), "committed")
     check(shop.read_events(id), ["order", "book", "hold", "confirm"])
-    check(list_commands(shop, since), ["step", "branch/change", "step", "delegate", "conclude"])
+    check(shop.list_commands(id), ["step", "step", "conclude"])
     check(shop.world.await_end(id), "COMMITTED")
 
 
 @add_to(ALONE)
 def a_caller_does_not_wait_for_a_conclusion_without_a_confirm(shop, id):
     has_returned = threading.Event()
-    with shop.uplink.intercept("/conclude", lambda request: has_returned.wait(PATIENCE_S) and shop.uplink.forward(request), ALL):
-        since = len(shop.uplink.exchanges)
+    with shop.intercept_command(id, "conclude", lambda r: has_returned.wait(PATIENCE_S) and shop.uplink.forward(r), ALL):
         check(shop.order(id, step("charge", id)), "committed")
-        check(list_commands(shop, since), ["step", "delegate"])
+        check(shop.list_commands(id), ["step"])
         has_returned.set()
-        until(lambda: "conclude" in list_commands(shop, since), "the conclusion follows")
+        until(lambda: "conclude" in shop.list_commands(id), "the conclusion follows")
     check_end(shop, id, "COMMITTED", ["order", "charge"])
 
 
@@ -88,12 +138,11 @@ def an_outside_effect_is_compensated_even_if_its_step_fails(shop, id):
 def a_step_that_its_compensation_has_overtaken_does_not_run(shop, id):
     def roll_back_first(request):
         response = shop.uplink.forward(request)
-        xid = response.json()["data"]["xid"]
-        shop.world.call("POST", "/transaction/rollback", {"xid": xid})
-        until(lambda: shop.world.call("GET", f"/transaction/status/{xid}")["status"] == "ROLLED_BACK", "the cancel ends")
+        shop.world.expire(id)
+        shop.world.await_end(id)
         return response
 
-    with shop.uplink.intercept("/transaction/step", roll_back_first):
+    with shop.intercept_command(id, "step", roll_back_first):
         check(shop.order(id, step("hold", id)), "rolled back")
     check_end(shop, id, "ROLLED_BACK", [])
 
@@ -137,46 +186,40 @@ def a_changed_callback_is_refused(shop, id):
 @add_to(ALONE)
 def a_step_is_compensated_under_its_former_name(shop, id):
     def rename(request):
-        fields = request.json()
-        key = hmac.new(KEY.encode(), f"assent-step\nreserve\n{fields['branch']}".encode(), hashlib.sha256).hexdigest()
-        fields |= {"step": "reserve", "cancelUrl": f"{shop.gateway.url}/assent/steps/reserve", "signingKey": key}
-        return shop.uplink.forward(dataclasses.replace(request, body=json.dumps(fields).encode()))
+        return shop.uplink.forward(request.with_fields(step="reserve", cancelUrl=f"{shop.gateway.url}/assent/steps/reserve",
+                                                       signingKey=sign(KEY, "assent-step", "reserve", request.json()["branch"])))
 
-    with shop.uplink.intercept("/transaction/step", rename):
+    with shop.intercept_command(id, "step", rename):
         check(shop.order(id, step("book", id), FAIL), "rolled back")
     check_end(shop, id, "ROLLED_BACK", list_undone(id))
 
 
-@add_to(ALONE)
+@add_to(ALONE, in_stacks=False)
 def a_lost_response_of_the_cluster_changes_nothing(shop, _):
-    for path in "/step", "/branch/change", "/delegate", "/conclude":
-        with shop.uplink.intercept(f"/transaction{path}", shop.uplink.lose_response):
-            check(shop.order(id := draw_id(), step("book", id), step("hold", id)), "committed")
+    for command in "step", "delegate", "conclude":
+        id = draw_id()
+        with (shop.intercept_command(id, command, shop.uplink.lose_response),
+              hide_query(shop, id) if command == "delegate" else contextlib.nullcontext()):
+            check(shop.order(id, step("book", id), step("hold", id)), "committed")
             check_end(shop, id, "COMMITTED", ["order", "book", "hold", "confirm"])
 
 
 @add_to(ALONE)
 def the_query_finds_a_commit_without_a_conclusion(shop, id):
-    with shop.uplink.intercept("/conclude", lambda request: None, ALL):
+    with shop.intercept_command(id, "conclude", lambda request: None, ALL):
         check(shop.order(id, step("charge", id)), "committed")
+        until(lambda: shop.find_commands(id, "conclude"), "the conclusion is lost")
+        shop.world.expire(id)
         check_end(shop, id, "COMMITTED", ["order", "charge"])
 
 
 @add_to(ALONE)
 def a_commit_that_fails_after_the_delegation_is_rolled_back(shop, id):
     def end_connection(request):
-        if shop.world.server.resource["kind"] == "postgresql":
-            shop.execute("select pg_terminate_backend(pid, 60000) from pg_stat_activity "
-                         "where datname = current_database() and state = 'idle in transaction'")
-        else:
-            # InnoDB renews this table only if nobody has read it for 0.1 s.
-            writers = "do sleep(0.11); select trx_mysql_thread_id from information_schema.innodb_trx where trx_rows_modified > 0"
-            for number in until(lambda: shop.execute(writers), "the caller has written").split():
-                shop.execute(f"kill {number}")
-            until(lambda: not shop.execute(writers), "its session has ended")
+        end_caller_session(shop)
         return shop.uplink.forward(request)
 
-    with shop.uplink.intercept("/delegate", end_connection):
+    with hide_query(shop, id), shop.intercept_command(id, "delegate", end_connection):
         check(shop.order(id, step("book", id)), "rolled back")
     check_end(shop, id, "ROLLED_BACK", list_undone(id))
 
@@ -184,7 +227,7 @@ def a_commit_that_fails_after_the_delegation_is_rolled_back(shop, id):
 @add_to(ALONE)
 def a_step_does_not_outlive_the_transaction_that_called_it(shop, id):
     """MariaDB silently begins another transaction after a deadlock, and PostgreSQL gives up after any error."""
-    sql = "select 1 / 0" if shop.world.server.resource["kind"] == "postgresql" else "begin not atomic rollback; end"
+    sql = "select 1 / 0" if has_postgresql(shop) else "begin not atomic rollback; end"
     check(shop.order(id, step("book", id), {"do": "sql", "sql": sql, "catch": True}), "rolled back")
     check_end(shop, id, "ROLLED_BACK", list_undone(id))
 
@@ -192,19 +235,16 @@ def a_step_does_not_outlive_the_transaction_that_called_it(shop, id):
 @add_to(ALONE)
 def more_orders_than_connections_commit(shop, _):
     together, ids = threading.Barrier(4), [draw_id() for _ in range(12)]
-    with shop.world.outside.intercept("/meet", lambda request: (together.wait(PATIENCE_S), Response(200))[1], 4):
-        meet = {"do": "hook", "url": f"{shop.world.outside.url}/meet"}
+    with shop.world.open_hook(lambda: together.wait(PATIENCE_S), 4) as meet:
         with concurrent.futures.ThreadPoolExecutor(len(ids)) as pool:
             check(list(pool.map(lambda id: shop.order(id, meet, step("hold", id)), ids)), ["committed"] * len(ids))
     for id in ids:
         check_end(shop, id, "COMMITTED", ["order", "hold", "confirm"])
 
 
-@add_to(ALONE)
+@add_to(ALONE, when=lambda shop: not has_postgresql(shop), is_exclusive=True)
 def a_send_takes_no_snapshot(shop, id):
     """From version 11.6, MariaDB would refuse a later update of a row that has changed since.  It is the first send."""
-    if shop.world.server.resource["kind"] == "postgresql":
-        return
     outside, hook, observed = shop.world.outside, f"/{draw_id()}", []
     url = f"{outside.url}/{id}"
 
@@ -374,13 +414,13 @@ def a_remote_step_whose_failure_is_caught_prevents_the_commit(shop, stock, id):
 
 @add_to(PAIRED)
 def requests_without_a_step_need_no_cluster(shop, stock, id):
-    def list_registrations():
-        return [request for one in (shop, stock) for request, _ in one.uplink.find("/transaction/")
-                if "/conclude" not in request.path]  # that of an earlier order may come late
+    """Only a service that does not confirm the announcement makes its caller ask."""
+    def list_commands():
+        return [request.path.rpartition("/")[2] for one in {shop, stock} for request, _ in one.uplink.find("/transaction/")
+                if find_called_xid(stock, id).encode() in request.path.encode() + request.body]
 
-    before = list_registrations()
-    check(shop.order(id, stock.make_call(), stock.make_call(FAIL, catch=True)), "committed")
-    check(list_registrations(), before)
+    check(shop.order(id, stock.make_call(query=f"?{id}"), stock.make_call(FAIL, catch=True)), "committed")
+    check(list_commands(), ["delegate"] if stock.is_old and not shop.is_old else [])
     check(shop.read_events(id), ["order"])
 
 
@@ -439,7 +479,7 @@ def a_request_for_another_target_is_refused(shop, stock, id):
 
 @add_to(KILLS)
 def a_caller_is_killed_before_its_delegation(shop, stock, id):
-    with shop.uplink.intercept("/delegate", lambda request: shop.kill()):
+    with imitate_old_service(stock), shop.intercept_command(id, "delegate", lambda request: shop.kill()):
         check(shop.order(order := draw_id(), stock.make_call(step("book", id))), None)
     shop.revive()
     shop.world.expire(id)
@@ -449,7 +489,7 @@ def a_caller_is_killed_before_its_delegation(shop, stock, id):
 
 @add_to(KILLS)
 def a_caller_is_killed_before_its_commit(shop, stock, id):
-    with shop.uplink.intercept("/delegate", lambda request: shop.uplink.forward(request) and shop.kill()):
+    with imitate_old_service(stock), shop.intercept_command(id, "delegate", lambda r: shop.uplink.forward(r) and shop.kill()):
         check(shop.order(order := draw_id(), stock.make_call(step("book", id))), None)
     shop.revive()
     check_end(stock, id, "ROLLED_BACK", list_undone(id))
@@ -458,17 +498,18 @@ def a_caller_is_killed_before_its_commit(shop, stock, id):
 
 @add_to(KILLS)
 def a_caller_is_killed_after_its_commit(shop, stock, id):
-    with shop.uplink.intercept("/conclude", lambda request: shop.kill()):
+    with shop.intercept_command(id, "conclude", lambda request: shop.kill()):
         check(shop.order(order := draw_id(), stock.make_call(step("hold", id))), None)
     shop.revive()
+    shop.world.expire(id)
     check_end(stock, id, "COMMITTED", ["hold", "confirm"])
     check(shop.read_events(order), ["order"])
 
 
 @add_to(KILLS)
 def a_service_is_killed_before_its_step_commits(shop, stock, id):
-    with stock.uplink.intercept("/branch/change", lambda request: stock.uplink.forward(request) and stock.kill()):
-        assert shop.order(draw_id(), stock.make_call(step("book", id))) != "committed"
+    with stock.world.open_hook(stock.kill) as hook:
+        assert shop.order(draw_id(), stock.make_call(step("book", id, hook=hook["url"]))) != "committed"
     stock.revive()
     shop.world.expire(id)
     check_end(stock, id, "ROLLED_BACK", [])
@@ -476,8 +517,7 @@ def a_service_is_killed_before_its_step_commits(shop, stock, id):
 
 @add_to(KILLS)
 def a_service_is_killed_before_its_vote(shop, stock, id):
-    hook = {"do": "hook", "url": f"{shop.world.outside.url}/kill"}
-    with shop.world.outside.intercept("/kill", lambda request: stock.kill()):
+    with stock.world.open_hook(stock.kill) as hook:
         assert shop.order(draw_id(), stock.make_call(step("book", id), hook)) != "committed"
     stock.revive()
     shop.world.expire(id)
@@ -492,21 +532,21 @@ def a_service_is_killed_in_its_compensation(shop, stock, id):
         calls.append(request)
         return Response(200) if len(calls) == 1 else stock.kill()
 
-    with shop.world.outside.intercept("/kill", kill_at_second_call, 2):
-        book = step("book", id, hook=f"{shop.world.outside.url}/kill")
+    with shop.world.outside.intercept(f"/{id}", kill_at_second_call, 2):
+        book = step("book", id, hook=f"{shop.world.outside.url}/{id}")
         assert shop.order(draw_id(), stock.make_call(book), FAIL) != "committed"
         until(lambda: stock.is_killed, "the compensation runs")
     stock.revive()
     check_end(stock, id, "ROLLED_BACK", list_undone(id))
 
 
-@add_to(KILLS)
+@add_to(KILLS, is_exclusive=True)
 def the_leader_is_killed_after_the_delegation(shop, stock, id):
     def kill_leader(request):
         shop.uplink.forward(request)
         shop.world.cluster.kill_leader()
 
-    with shop.uplink.intercept("/delegate", kill_leader):
+    with imitate_old_service(stock), shop.intercept_command(id, "delegate", kill_leader):
         outcome = shop.order(order := draw_id(), stock.make_call(step("hold", id)))
     shop.world.cluster.start()
     is_committed = shop.read_events(order) == ["order"]  # the query may have overtaken a slow repetition
@@ -519,11 +559,13 @@ def old_guard_rows_are_pruned_after_a_restart(shop, _, id):
     check(shop.order(id, step("charge", id)), "committed")
     shop.kill()
     old = "now() - interval '40' day"
-    rows = {"old": (1, old), "consumer:old": (1, old), "unfinished": (-1, old), "recent": (1, "now() - interval '20' day")}
+    rows = {"old": (1, 0, old), "unfinished": (-1, 0, old), "recent": (1, 0, "now() - interval '20' day"),
+            "consumer:forever": (1, 0, old), "consumer:month": (1, 30 * 86400, old), "consumer:year": (1, 365 * 86400, old)}
     shop.execute(f"update assent_branch set update_time = {old} where xid = 'assent-steps'; "
                  "insert into assent_branch (xid, branch, state, token, create_time, update_time) values " +
-                 ", ".join(f"('{id}', '{branch}', {state}, 0, {time}, {time})" for branch, (state, time) in rows.items()))
-    if is_postgresql := shop.world.server.resource["kind"] == "postgresql":  # its clock seems a day behind the service's
+                 ", ".join(f"('{id}', '{branch}', {state}, {token}, {time}, {time})"
+                           for branch, (state, token, time) in rows.items()))
+    if is_postgresql := has_postgresql(shop):  # its clock seems a day behind the service's
         shop.execute("create function public.now() returns timestamptz return pg_catalog.now() - interval '1' day; "
                      f"alter database {shop.name} set search_path = public, pg_catalog")
     shop.revive()
@@ -531,8 +573,8 @@ def old_guard_rows_are_pruned_after_a_restart(shop, _, id):
     def list_branches():
         return shop.execute(f"select branch from assent_branch where xid = '{id}' order by branch").split()
 
-    until(lambda: "old" not in list_branches(), "the old row is deleted")
-    check(list_branches(), ["consumer:old", "recent", "unfinished"])
+    until(lambda: not {"old", "consumer:month"} & set(list_branches()), "the old rows are deleted")
+    check(list_branches(), ["consumer:forever", "consumer:year", "recent", "unfinished"])
     if is_postgresql:
         needed_days = shop.execute("select round((extract(epoch from now()) - token) / 86400) from assent_branch "
                                    "where branch like 'cluster %'; drop function public.now()")

@@ -5,7 +5,7 @@ import socket
 import sys
 import time
 
-PATIENCE_S = 120  # the deadline of every wait; only a failing test reaches it
+PATIENCE_S = int(os.environ.get("ASSENT_PATIENCE_S", "120"))  # the deadline of every wait; only a failing test reaches it
 
 
 # Where free_port.h takes its ports, in the same way.

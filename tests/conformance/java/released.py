@@ -13,7 +13,7 @@ from databases import Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from java import SOURCES, lock_folder, use_repository  # noqa: E402
 from nodes import Cluster  # noqa: E402
-from run import run_situation  # noqa: E402
+from runner import exit_with, run_suite  # noqa: E402
 from services import World  # noqa: E402
 
 COMMIT, VERSION = "bb0c6e7a", "0.6.0"
@@ -42,16 +42,9 @@ def main(build: Path, commands: dict[str, list[str]]) -> None:
     isolate_network()
     with Postgres() as server, Cluster(build, 3) as cluster:
         world = World(cluster, server, commands)
-        try:
-            for service in world.services:
-                service.spawn()
-                service.await_start()
-            results = [run_situation(world, each, pair) for each in situations.PAIRED
-                       for pair in (world.services, world.services[::-1])]
-        finally:
-            for service in world.services:
-                service.kill()
-    sys.exit(0 if all(results) else 1)
+        runs = [(each, pair) for each in situations.PAIRED for pair in (world.services, world.services[::-1])]
+        failures = run_suite(world, runs)
+    exit_with(failures)
 
 
 if __name__ == "__main__":

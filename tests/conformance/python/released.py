@@ -12,7 +12,7 @@ import situations  # noqa: E402
 from databases import Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
-from run import run_suite  # noqa: E402
+from runner import exit_with, run_suite  # noqa: E402
 from services import World  # noqa: E402
 
 COMMIT = "bb0c6e7a"
@@ -36,8 +36,8 @@ def main():
         with Postgres() as server, Cluster(build, 3) as cluster:
             world = World(cluster, server, commands)
             runs = [(each, pair) for each in situations.PAIRED for pair in (world.services, world.services[::-1])]
-            has_passed = run_suite(world, runs, keeps_going=True)
-    sys.exit(0 if has_passed else 1)
+            failures = run_suite(world, runs)
+    exit_with(failures)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,239 @@
+"""Situations in which the caller's row decides: the announced query, and the delegation where there is none."""
+import json
+import time
+
+from processes import until
+from proxy import Request, Response
+from services import KEY, draw_id
+from situations import (ALL, ALONE, FAIL, KILLS, NEVER_MS, PAIRED, add_to, are_new, check, check_end, end_caller_session,
+                        find_called_xid, hide_query, imitate_old_service, list_undone, sign, step)
+
+
+def find_callbacks(service, id, name):
+    return [(request, response) for request, response in service.gateway.find(f"/assent/steps/{name}")
+            if request.headers.get("assent-xid") == service.world.find_xid(id)]
+
+
+def read_caller_states(shop, xid):
+    return shop.execute(f"select state from assent_branch where xid = '{xid}' and branch like 'caller-%'").split()
+
+
+# ---- the announced query ----
+
+@add_to(ALONE)
+def the_first_step_stores_the_query(shop, id):
+    order = shop.place_order(id, step("charge", id), step("charge", id))
+    check(order, {"outcome": "committed", "xid": shop.world.find_xid(id)})
+    first, *_, second = [request.json() for request in shop.find_commands(id, "step")]
+    check(first["queryUrl"], f"{shop.gateway.url}/assent/steps/assent-caller")
+    check(first["querySigningKey"], sign(KEY, "assent-step", "assent-caller", first["callerBranch"]))
+    assert "queryUrl" not in second, second
+    check_end(shop, id, "COMMITTED", ["order", "charge", "charge"])
+    check(read_caller_states(shop, order["xid"]), ["1"])
+
+
+@add_to(PAIRED, when=are_new)
+def a_chain_of_services_needs_no_delegation(shop, stock, id):
+    check(shop.order(draw_id(), stock.make_call(shop.make_call(step("hold", id)), step("charge", id))), "committed")
+    check(shop.read_events(id).count("confirm"), 1)
+    check(shop.world.await_end(id), "COMMITTED")
+    check(set(shop.list_commands(id) + stock.list_commands(id)), {"step", "conclude"})
+
+
+@add_to(PAIRED, when=are_new)
+def a_caller_writes_its_row_after_any_request_that_may_change_something(shop, stock, id):
+    check(shop.order(id, stock.make_call(query=f"?{id}")), "committed")
+    check(read_caller_states(shop, find_called_xid(stock, id)), ["1"])
+
+
+@add_to(ALONE)
+def a_caller_without_a_step_or_request_writes_no_row(shop, id):
+    count = "select count(*) from assent_branch where branch like 'caller-%' and state = 1"
+    before = shop.execute(count)
+    check(shop.order(id), "committed")
+    check((shop.read_events(id), shop.execute(count)), (["order"], before))
+
+
+@add_to(PAIRED, when=are_new)
+def a_caller_whose_row_is_barred_rolls_back(shop, stock, id):
+    def bar_row():
+        shop.world.expire(id)
+        check(shop.world.await_end(id), "ROLLED_BACK")
+        check(read_caller_states(shop, shop.world.find_xid(id)), ["4"])
+
+    with shop.world.open_hook(bar_row) as hook:
+        check(shop.order(order := draw_id(), stock.make_call(step("book", id)), hook), "rolled back")
+    check_end(stock, id, "ROLLED_BACK", list_undone(id))
+    check(shop.read_events(order), [])
+
+
+@add_to(ALONE)
+def the_timeout_bars_the_row_of_a_slow_caller(shop, _):
+    """On a stalled machine the timeout may pass before the step, so the order is repeated with a longer one."""
+    for timeout_ms in 1000, 8000, 60000:
+        id = draw_id()
+        with shop.world.open_hook(lambda id=id: shop.world.await_end(id), is_required=False) as hook:
+            check(shop.order(id, step("book", id), hook, timeoutMs=timeout_ms), "rolled back")
+        if "book" in shop.read_events(id):
+            break
+    check_end(shop, id, "ROLLED_BACK", list_undone(id))
+
+
+@add_to(ALONE, in_stacks=False)
+def nobody_else_decides_while_the_query_fails(shop, id):
+    world = shop.world
+
+    def try_to_decide():
+        xid = world.find_xid(id)
+        check(world.cluster.send("POST", "/api/v1/transaction/commit", {"xid": xid}, world.namespace)[0], 409)
+        world.expire(id)
+        until(lambda: find_callbacks(shop, id, "assent-caller"), "the query fails")
+        check(world.read_state(id)["status"], "PREPARING")
+
+    with shop.gateway.intercept("/assent-caller", lambda request: Response(502), ALL), world.open_hook(try_to_decide) as hook:
+        check(shop.order(id, step("book", id), hook), "committed")
+        check_end(shop, id, "COMMITTED", ["order", "book"])
+
+
+@add_to(ALONE)
+def the_rollback_of_a_caller_needs_no_query(shop, id):
+    check(shop.order(id, step("book", id), FAIL, timeoutMs=NEVER_MS), "rolled back")
+    check_end(shop, id, "ROLLED_BACK", list_undone(id))
+    check(find_callbacks(shop, id, "assent-caller"), [])
+
+
+@add_to(ALONE)
+def a_caller_that_loses_its_session_rolls_back(shop, id):
+    with shop.world.open_hook(lambda: end_caller_session(shop)) as hook:
+        check(shop.order(id, step("book", id), hook, timeoutMs=NEVER_MS), "rolled back")
+    check_end(shop, id, "ROLLED_BACK", list_undone(id))
+
+
+@add_to(ALONE)
+def an_absent_row_proves_nothing_in_another_database(shop, id):
+    def send_query(payload):
+        xid, branch, now = shop.world.find_xid(id), f"caller-{draw_id()}", str(time.time_ns() // 1_000_000)
+        path, key = "/assent/steps/assent-caller", sign(KEY, "assent-step", "assent-caller", branch)
+        signature = sign(key, now, "POST", path, xid, "", "", branch, "query", "1", "", payload)
+        return shop.gateway.forward(Request("POST", path, {
+            "Content-Type": "application/json", "Assent-Xid": xid, "Assent-Branch": branch, "Assent-Op": "query",
+            "Assent-Token": "1", "Assent-Signature": f"t={now},v3={signature}"}, payload.encode()))
+
+    check(shop.order(id, step("charge", id)), "committed")
+    payload = json.dumps(shop.find_commands(id, "step")[0].json()["queryPayload"])
+    response = send_query(payload)
+    check((response.status, response.json()), (409, {"step": "absent"}))
+    check(send_query(payload.replace(shop.name, "another")).status, 500)
+
+
+@add_to(KILLS)
+def the_transaction_of_a_dead_caller_waits_for_its_row(shop, stock, id):
+    with shop.world.open_hook(shop.kill) as hook:
+        check(shop.order(order := draw_id(), stock.make_call(step("book", id)), hook), None)
+    shop.world.expire(id)
+    until(lambda: find_callbacks(shop, id, "assent-caller"), "the query fails")
+    check((shop.world.read_state(id)["status"], stock.read_events(id)), ("PREPARING", ["book"]))
+    shop.revive()
+    check_end(stock, id, "ROLLED_BACK", list_undone(id))
+    check(shop.read_events(order), [])
+
+
+# ---- the delegation ----
+
+@add_to(ALONE)
+def a_caller_delegates_unless_its_step_confirms_the_announcement(shop, id):
+    with hide_query(shop, id):
+        check(shop.order(id, step("hold", id)), "committed")
+    check(shop.read_events(id), ["order", "hold", "confirm"])
+    check(shop.list_commands(id), ["step", "delegate", "conclude"])
+
+
+@add_to(PAIRED, when=are_new)
+def a_caller_delegates_after_calling_an_old_service(shop, stock, id):
+    with imitate_old_service(stock):
+        check(shop.order(draw_id(), stock.make_call(step("hold", id))), "committed")
+        check(shop.order(order := draw_id(), stock.make_call()), "committed")
+    check_end(stock, id, "COMMITTED", ["hold", "confirm"])
+    assert "delegate" in shop.list_commands(id)
+    check(shop.read_events(order), ["order"])
+
+
+@add_to(PAIRED, when=are_new)
+def an_old_service_at_the_end_of_a_chain_calls_for_a_delegation(shop, stock, id):
+    with imitate_old_service(shop, when=lambda request: id in request.path):
+        check(shop.order(draw_id(), stock.make_call(shop.make_call(step("hold", id), query=f"?{id}"))), "committed")
+    check_end(shop, id, "COMMITTED", ["hold", "confirm"])
+    assert "delegate" in shop.list_commands(id)
+
+
+@add_to(PAIRED)
+def a_refused_delegation_prevents_the_commit(shop, stock, id):
+    with imitate_old_service(stock), shop.world.open_hook(lambda: shop.world.expire(id)) as hook:
+        check(shop.order(order := draw_id(), stock.make_call(step("book", id)), hook), "rolled back")
+    check_end(stock, id, "ROLLED_BACK", list_undone(id))
+    check(shop.read_events(order), [])
+
+
+@add_to(KILLS)
+def a_caller_delegates_until_its_probe_succeeds(shop, _, id):
+    shop.kill()
+    with shop.gateway.intercept("/assent-probe", lambda request: Response(404), ALL):
+        since = len(shop.uplink.find("/service/probe"))
+        shop.revive()
+        until(lambda: shop.uplink.find("/service/probe")[since:], "the probe fails")
+        for one in draw_id(), id:  # the first may not know its database yet
+            check(shop.order(one, step("hold", one)), "committed")
+    check(shop.list_commands(id), ["step", "delegate", "conclude"])
+    assert "queryUrl" not in shop.find_commands(id, "step")[0].json()
+    shop.await_announcement()
+
+
+# ---- what is stored about a step ----
+
+@add_to(ALONE)
+def a_result_stays_in_the_row_of_its_step(shop, id):
+    check(shop.order(id, step("book", id), FAIL), "rolled back")
+    check_end(shop, id, "ROLLED_BACK", list_undone(id))
+    check(shop.list_commands(id), ["step", "rollback"])
+    fields = shop.find_commands(id, "step")[0].json()
+    check(fields["keepResult"], True)
+    check(shop.order(kept := draw_id(), step("book", kept)), "committed")
+    stored = shop.execute(f"select result from assent_branch where xid = '{shop.world.find_xid(kept)}' and branch like 'step-%'")
+    check(json.loads(stored)["value"], kept.upper())
+
+
+@add_to(KILLS)
+def a_table_without_results_sends_them_to_the_cluster(shop, _, id):
+    shop.kill()
+    shop.execute("alter table assent_branch drop column result")
+    try:
+        shop.revive()
+        with shop.intercept_command(id, "branch/change", shop.uplink.lose_response):
+            check(shop.order(id, step("book", id), FAIL), "rolled back")
+        check_end(shop, id, "ROLLED_BACK", list_undone(id))
+    finally:
+        shop.kill()
+        shop.execute("alter table assent_branch add column if not exists result text")
+
+
+def check_failure(shop, id):
+    """The steps `book` and `hold` have run, and the second has failed."""
+    check_end(shop, id, "ROLLED_BACK", list_undone(id))
+    branch = next(one.json()["branch"] for one in shop.find_commands(id, "step") if one.json().get("step") == "hold")
+    rollback = shop.find_commands(id, "rollback")[0].json()
+    check(rollback["failedBranch"], branch)
+    assert "the step was told to fail" in rollback["failure"], rollback
+    for name, work in ("book", "undone"), ("hold", "none"):
+        check(find_callbacks(shop, id, name)[-1][1].headers.get("assent-work"), work)
+
+
+@add_to(ALONE)
+def the_failure_of_a_step_is_recorded(shop, id):
+    check(shop.order(id, step("book", id), step("hold", id, fail=True)), "rolled back")
+    check_failure(shop, id)
+
+
+@add_to(PAIRED, when=are_new)
+def the_failure_of_a_step_at_the_end_of_a_chain_is_recorded(shop, stock, id):
+    check(shop.order(draw_id(), stock.make_call(shop.make_call(step("book", id), step("hold", id, fail=True)))), "rolled back")
+    check_failure(shop, id)
