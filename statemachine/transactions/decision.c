@@ -251,6 +251,12 @@ static void inherit_outcomes(struct apply *a, struct assent_bytes xid, const str
     free(children);
 }
 
+bool decision_passes_over_row(const struct apply *a, const struct txn *t, const struct decision *d)
+{
+    const bool asks = d->kind == DECIDES_ROLLBACK && !d->override && a->level >= LEVEL_ANNOUNCED_QUERIES;
+    return delegate_is_open(t) && d->kind != DECIDES_NOTHING && !asks;
+}
+
 int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
                    struct decision_flag *flag)
 {
@@ -287,7 +293,7 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                    "it was settled after a restore, and services cannot be asked", bytes_of(""));
     if (a->level >= LEVEL_SKIP_FLAGGED && kind == DECIDES_SKIP && entry == NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
-    if (delegate_is_open(t) && kind != DECIDES_NOTHING)
+    if (decision_passes_over_row(a, t, d))
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has decided without the caller's row",
                    bytes_of(""));
     if (d->kind == DECIDES_STOP && nest_inside(a->txn, t)) {

@@ -44,6 +44,8 @@ void decision_list_subjects(struct store_txn *store, struct assent_bytes xid, co
 /* Does it depend on evidence that the leader has not read? */
 bool decision_lacks_evidence(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                              const struct decision *d);
+/* Is it made without the caller's row that should decide?  A rollback needs an override for that. */
+bool decision_passes_over_row(const struct apply *a, const struct txn *t, const struct decision *d);
 /* ASSENT_OK, or CONFLICT with the evidence.  Changes nothing. */
 int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
                    struct decision_flag *flag);

@@ -1,19 +1,26 @@
 /* Hands the decision to the caller's database, and takes its result. */
 #include "statemachine/transactions/delegate.h"
 
+#include <stdio.h>
+
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/step.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_incarnation.h"
-#include "statemachine/transactions/whole.h"
 
 #define QUERY_DELAY_MS_DEFAULT 3000u
+#define REASON_NOT_COMMITTED   "the caller's local transaction has not committed"
 /* Guard rows are pruned only when they are days old. */
 #define PRUNABLE_AGE_US (24ll * 3600 * 1000 * 1000)
 
-int delegate_refuse_decision(struct apply *a)
+int delegate_refuse_decision(struct apply *a, const struct txn *t)
 {
+    if (t->two_phase.concluded)
+        return refuse(a, ASSENT_TXN_DECIDED, "the caller's local transaction has committed");
+    if (txn_stands(t) == TXN_ACTIVE)
+        return refuse(a, ASSENT_CONFLICT, "the caller's database decides this transaction");
     return refuse(a, ASSENT_CONFLICT,
                   "the caller's database decides this transaction: retry it to have that queried");
 }
@@ -28,20 +35,81 @@ static bool has_database_branch(struct store_txn *store, struct assent_bytes xid
     return false;
 }
 
-static bool is_delegated_to(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                            struct assent_bytes branch)
+bool delegate_names_row(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                        struct assent_bytes branch)
 {
     return t->two_phase.delegated && bytes_equal(txn_callback_load(store, xid).name, branch);
 }
 
-static int check_transaction(struct apply *a, struct assent_bytes xid, const struct txn *t)
+static int refuse_other_row(struct apply *a)
+{
+    return refuse(a, ASSENT_CONFLICT, "another row of the caller's database decides this transaction");
+}
+
+static int check_query(struct apply *a, const struct txn_callback *query, const char *key_field)
+{
+    if (query->signing_key.size < STEP_KEY_BYTES_MIN)
+        return refuse(a, ASSENT_INVALID, "%s: the query needs one of at least %d bytes", key_field,
+                      STEP_KEY_BYTES_MIN);
+    if (query->url.size == 0 && a->level >= LEVEL_NO_EMPTY_VALUES)
+        return refuse(a, ASSENT_INVALID, "queryUrl: it is empty, so nobody could ask the caller's database");
+    return step_check_url(a, "queryUrl", query->url);
+}
+
+/* From ACTIVE, or suspended there.  `query_us` 0: no query is due.  Does not save. */
+static void enter_preparing(struct apply *a, struct assent_bytes xid, struct txn *t, int64_t query_us)
+{
+    if (t->status == TXN_SUSPENDED)
+        txn_move(t, TXN_ACTIVE);
+    t->suspended_from = (enum txn_status)0;
+    if (t->deadline_us != 0)
+        timer_clear(a->txn, t->deadline_us, TIMER_TXN, xid);
+    txn_move(t, TXN_PREPARING);
+    t->token = a->token;
+    txn_whole_due(a, xid, t, SM_OP_QUERY, query_us);
+}
+
+/* ---- the announcement ---- */
+
+int delegate_parse_announcement(struct apply *a, struct txn_callback *query)
+{
+    const struct command *c = a->command;
+    *query = (struct txn_callback){.url = arg_bytes(c, TXN_STEP_QUERY_URL),
+                                   .name = arg_bytes(c, TXN_STEP_CALLER_BRANCH),
+                                   .payload = arg_bytes(c, TXN_STEP_QUERY_PAYLOAD),
+                                   .signing_key = arg_bytes(c, TXN_STEP_QUERY_SIGNING_KEY)};
+    for (uint32_t field = TXN_STEP_QUERY_URL; field <= TXN_STEP_QUERY_PAYLOAD; field++)
+        if (arg_present(c, field) != arg_present(c, TXN_STEP_CALLER_BRANCH))
+            return refuse(a, ASSENT_INVALID,
+                          "callerBranch, queryUrl, querySigningKey, queryPayload: give all of them, or none");
+    return query->name.size > 0 ? check_query(a, query, "querySigningKey") : ASSENT_OK;
+}
+
+/* Without a deadline, nothing would send the query after a lost conclusion. */
+int delegate_announce_query(struct apply *a, struct assent_bytes xid, struct txn *t,
+                            const struct txn_callback *query)
+{
+    if (query->name.size == 0)
+        return ASSENT_OK;
+    if (t->two_phase.delegated)
+        return delegate_names_row(a->txn, xid, t, query->name) ? ASSENT_OK : refuse_other_row(a);
+    if (t->parent.size == 0 && t->deadline_us != 0 && !has_database_branch(a->txn, xid, t)) {
+        t->two_phase.delegated = true;
+        txn_callback_put(a->txn, xid, query);
+    }
+    return ASSENT_OK;
+}
+
+/* ---- the delegation ---- */
+
+static int check_transaction(struct apply *a, struct assent_bytes xid, const struct txn *t, bool is_announced)
 {
     if (!step_can_own(t) || t->parent.size > 0)
         return refuse(
             a, ASSENT_INVALID,
             "only an outermost transaction that can have steps may leave its decision to the caller");
-    if (delegate_is_open(t))
-        return refuse(a, ASSENT_CONFLICT, "another row of the caller's database decides this transaction");
+    if (delegate_is_open(t) && !is_announced)
+        return refuse_other_row(a);
     if (t->status != TXN_ACTIVE)
         return txn_decided(a, t);
     if (t->open_children > 0)
@@ -72,31 +140,96 @@ int txn_delegate(struct apply *a)
                                        .payload = arg_bytes(c, TXN_DELEGATE_PAYLOAD),
                                        .signing_key = arg_bytes(c, TXN_DELEGATE_SIGNING_KEY)};
     struct txn t;
-    if (query.signing_key.size < STEP_KEY_BYTES_MIN)
-        return refuse(a, ASSENT_INVALID, "signingKey: the query needs one of at least %d bytes",
-                      STEP_KEY_BYTES_MIN);
-    if (query.url.size == 0 && a->level >= LEVEL_NO_EMPTY_VALUES)
-        return refuse(a, ASSENT_INVALID, "queryUrl: it is empty, so nobody could ask the caller's database");
-    int rv = step_check_url(a, "queryUrl", query.url);
+    int rv = check_query(a, &query, "signingKey");
     if (rv != ASSENT_OK)
         return rv;
     if (!txn_load(a->txn, xid, &t) || !txn_match_incarnation(&t, arg_bytes(c, TXN_DELEGATE_INCARNATION)))
         return txn_not_found(a, xid);
-    if (is_delegated_to(a->txn, xid, &t, query.name))
+    const bool is_stored = delegate_names_row(a->txn, xid, &t, query.name);
+    if (is_stored && t.status == TXN_PREPARING && t.two_phase.wants_rollback)
+        return refuse(a, ASSENT_TXN_DECIDED, "the transaction is about to roll back");
+    if (is_stored && t.status != TXN_ACTIVE)
         return t.status == TXN_PREPARING ? write_delegation(a, xid, &t) : txn_decided(a, &t);
-    if ((rv = check_transaction(a, xid, &t)) != ASSENT_OK)
+    if ((rv = check_transaction(a, xid, &t, is_stored)) != ASSENT_OK)
         return rv;
-    if (t.deadline_us != 0)
-        timer_clear(a->txn, t.deadline_us, TIMER_TXN, xid);
-    txn_move(&t, TXN_PREPARING);
-    t.deadline_us = 0;
-    t.token = a->token;
+    const uint64_t delay_ms = arg_uint(c, TXN_DELEGATE_TIMEOUT_MS, QUERY_DELAY_MS_DEFAULT);
     t.two_phase.delegated = true;
     txn_callback_put(a->txn, xid, &query);
-    const uint64_t delay_ms = arg_uint(c, TXN_DELEGATE_TIMEOUT_MS, QUERY_DELAY_MS_DEFAULT);
-    txn_whole_due(a, xid, &t, SM_OP_QUERY, a->now_us + (int64_t)delay_ms * 1000);
+    enter_preparing(a, xid, &t, a->now_us + (int64_t)delay_ms * 1000);
+    t.deadline_us = 0;
     txn_save(a, xid, &t);
     return write_delegation(a, xid, &t);
+}
+
+/* ---- the decision ---- */
+
+void delegate_request_rollback(struct apply *a, struct assent_bytes xid, struct txn *t,
+                               struct assent_bytes reason)
+{
+    if (t->two_phase.concluded)
+        return;
+    t->two_phase.wants_rollback = true;
+    txn_because(a, t, reason);
+    if (t->status == TXN_PREPARING) {
+        txn_hurry(a, xid, t, HURRY_ALL);
+        return;
+    }
+    enter_preparing(a, xid, t, a->now_us);
+    txn_save(a, xid, t);
+}
+
+void delegate_decide_rollback(struct apply *a, struct assent_bytes xid, struct txn *t,
+                              struct assent_bytes reason)
+{
+    t->two_phase.wants_rollback = false;
+    if (a->level >= LEVEL_ANNOUNCED_QUERIES)
+        t->failures = 0;
+    txn_because(a, t, reason);
+    txn_decide(a, xid, t, TXN_ROLLING_BACK);
+    txn_save(a, xid, t);
+}
+
+static void flag_undone_steps(struct apply *a, struct assent_bytes xid, struct txn *t,
+                              struct assent_bytes child)
+{
+    char error[ASSENT_XID_BYTES_MAX + 128];
+    const struct assent_bytes name = scoped_name(child, NULL);
+    (void)snprintf(error, sizeof error,
+                   "the caller's local transaction has committed, but the nested transaction %.*s ran steps "
+                   "and rolled back",
+                   (int)name.size, (const char *)name.base);
+    txn_flag(a, xid, t, TXN_OUTCOME_HEURISTIC, bytes_of(error));
+}
+
+void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    struct store_key undone = {.size = 0};
+    if (t->two_phase.wants_rollback) {
+        t->two_phase.wants_rollback = t->asked = false;
+        t->reason.size = 0;
+    }
+    if (a->level >= LEVEL_ANNOUNCED_QUERIES)
+        t->failures = 0;
+    t->two_phase.concluded = t->status == TXN_SUSPENDED || (t->restored && t->open_children > 0);
+    if (!t->two_phase.concluded) {
+        if (a->level >= LEVEL_ANNOUNCED_QUERIES)
+            undone = nest_roll_back_undecided(a, xid, t);
+        txn_decide(a, xid, t, TXN_COMMITTING);
+    } else if (t->status == TXN_ACTIVE) {
+        enter_preparing(a, xid, t, 0);
+    } else {
+        txn_whole_due(a, xid, t, SM_OP_QUERY, 0);
+    }
+    txn_save(a, xid, t);
+    if (undone.size > 0)
+        flag_undone_steps(a, xid, t, key_bytes(&undone));
+}
+
+/* It no longer knows its caller's row, but it would not have shrunk had anything else decided it. */
+static int conclude_shrunk(struct apply *a, struct assent_bytes xid, const struct txn *t, bool has_committed)
+{
+    const bool agrees = has_committed == (t->status == TXN_COMMITTED);
+    return agrees && a->level >= LEVEL_ANNOUNCED_QUERIES ? txn_answer(a, xid, t) : txn_decided(a, t);
 }
 
 int txn_conclude(struct apply *a)
@@ -106,14 +239,18 @@ int txn_conclude(struct apply *a)
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
-    if (!is_delegated_to(a->txn, xid, &t, arg_bytes(a->command, TXN_CONCLUDE_BRANCH)))
-        return t.shrunk ? txn_decided(a, &t)
-                        : refuse(a, ASSENT_CONFLICT, "the decision was not delegated to that branch");
-    if (t.status == TXN_PREPARING && has_committed) {
-        txn_decide(a, xid, &t, TXN_COMMITTING);
-        txn_save(a, xid, &t);
+    if (t.shrunk)
+        return conclude_shrunk(a, xid, &t, has_committed);
+    if (!delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_CONCLUDE_BRANCH)))
+        return refuse(a, ASSENT_CONFLICT, "the decision was not delegated to that branch");
+    const bool is_open = delegate_is_open(&t) && t.status != TXN_STOPPED;
+    if (is_open && has_committed) {
+        delegate_decide_commit(a, xid, &t);
     } else if (t.status == TXN_PREPARING) {
         txn_hurry(a, xid, &t, HURRY_ALL);
+    } else if (is_open) {
+        t.asked = true;
+        txn_back(a, xid, &t, bytes_of(REASON_NOT_COMMITTED));
     } else if (has_committed && txn_stands(&t) != TXN_COMMITTING && t.status != TXN_COMMITTED) {
         txn_flag(a, xid, &t, TXN_OUTCOME_HEURISTIC, bytes_of("the caller's local transaction has committed"));
     }
@@ -123,18 +260,18 @@ int txn_conclude(struct apply *a)
 void delegate_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     if (r->outcome == SM_OUTCOME_SUCCESS) {
-        txn_decide(a, xid, t, TXN_COMMITTING);
+        delegate_decide_commit(a, xid, t);
     } else if (r->outcome == SM_OUTCOME_FAILURE) {
-        t->asked = true;
+        const bool has_reason = t->two_phase.wants_rollback;
+        t->asked = t->asked || !has_reason;
         t->failures = 0;
         t->error.size = 0;
-        txn_back(a, xid, t, bytes_of("the caller's local transaction has not committed"));
+        delegate_decide_rollback(a, xid, t, has_reason ? t->reason : bytes_of(REASON_NOT_COMMITTED));
         if ((t->restored && a->level < LEVEL_RELEASE_0_6) || a->now_us - t->created_us > PRUNABLE_AGE_US)
             txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,
                      bytes_of("the caller's database lacks its row, but that may have been pruned"));
-        return;
     } else {
         txn_whole_again(a, xid, t, r, 0);
+        txn_save(a, xid, t);
     }
-    txn_save(a, xid, t);
 }

@@ -1,30 +1,66 @@
 /* Transactions that the caller's own database decides.  Private to statemachine/.
  *
- *   ACTIVE --txn_delegate()--> PREPARING --the row has committed--> COMMITTING
- *                                  '-------the row is barred------> ROLLING_BACK
+ * The caller inserts a guard row in its local transaction, and the transaction ends as that row does.  The
+ * cluster asks for the row with the caller's query, which also bars an absent row for good.  That query is
+ * the call of the transaction as a whole (whole.h), and is signed like the callback of a step.  Either a step
+ * stores it, which announces it, or a delegation does.
  *
- * The caller inserts a guard row in its local transaction, delegates, commits locally and concludes.  From
- * the delegation on the transaction has no deadline and takes no further work.  The caller may report that
- * its row has committed.  Only the query can show the opposite, because it also bars the row for good.
- * That query is the call of the transaction as a whole (whole.h), as for a prepared message, and is signed
- * like the callback of a step.  An operator may decide without the row, which leaves the outcome
- * UNVERIFIED.
+ *   ACTIVE, announced --the caller concludes------------------------> COMMITTING
+ *     |      '----------the caller rolls back, and names its row----> ROLLING_BACK
+ *     | txn_delegate(), txn_back()
+ *     v
+ *   PREPARING ----------a conclusion, or the query finds the row----> COMMITTING
+ *            '----------such a rollback, or the query bars the row--> ROLLING_BACK
  *
- * A restore puts no such transaction in doubt, since the row still decides.  The row of an ended transaction
- * may have been pruned, however, so its absence proves nothing after a long time. */
+ * The caller of an announced transaction commits without asking, so nobody else may roll it back.  The
+ * timeout, another client, an operator and a nested transaction all reach txn_back(), which only makes the
+ * query due.  In PREPARING the transaction has no timer and takes no further work.
+ *
+ * A commit rolls back the nested transactions that are undecided.  It is HEURISTIC if one that ran steps has
+ * rolled back.  The commit waits while the transaction is suspended.  After a restore it also waits for
+ * undecided nested transactions, whose votes may have been lost.
+ *
+ * An operator may decide without the row, which leaves the outcome UNVERIFIED.  A restore puts no such
+ * transaction in doubt, since the row still decides, and a move waits for its end.  The row of an ended
+ * transaction may have been pruned, however, so its absence proves nothing after a long time. */
 #ifndef STATEMACHINE_DELEGATE_H
 #define STATEMACHINE_DELEGATE_H
 
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/whole.h"
 
-/* Does it wait for its caller's database, or was it stopped while it did? */
+/* Is the caller's row still to decide it, or was it stopped before that? */
 static inline bool delegate_is_open(const struct txn *t)
 {
-    return t->two_phase.delegated && txn_stands(t) == TXN_PREPARING;
+    return t->two_phase.delegated && (txn_stands(t) == TXN_ACTIVE || txn_stands(t) == TXN_PREPARING);
 }
 
+/* Is its query due, or was it stopped while it was? */
+static inline bool delegate_is_querying(const struct txn *t)
+{
+    return t->two_phase.delegated && txn_stands(t) == TXN_PREPARING && !t->two_phase.concluded;
+}
+
+/* Does the caller's row of this branch decide it, or has it? */
+bool delegate_names_row(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                        struct assent_bytes branch);
+/* The query that a step announces, which borrows from the command.  Its name is empty if there is none. */
+[[nodiscard]] int delegate_parse_announcement(struct apply *a, struct txn_callback *query);
+/* Store that query for the step's owner, unless the caller has to delegate.  Refuses another row than the
+ * stored one, and then changes nothing.  Does not save. */
+[[nodiscard]] int delegate_announce_query(struct apply *a, struct assent_bytes xid, struct txn *t,
+                                          const struct txn_callback *query);
 /* The refusal of a commit or a rollback. */
-int delegate_refuse_decision(struct apply *a);
+int delegate_refuse_decision(struct apply *a, const struct txn *t);
+
+/* These three take an open transaction that has not been stopped, and save it.  The first is txn_back(). */
+void delegate_request_rollback(struct apply *a, struct assent_bytes xid, struct txn *t,
+                               struct assent_bytes reason);
+/* The row will never commit, or an operator says so. */
+void delegate_decide_rollback(struct apply *a, struct assent_bytes xid, struct txn *t,
+                              struct assent_bytes reason);
+/* The row has committed, or an operator says so. */
+void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Take the report of the query.  Saves. */
 void delegate_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
 

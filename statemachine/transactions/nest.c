@@ -11,6 +11,7 @@
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga/saga.h"
@@ -331,6 +332,8 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t)
         try_settle(a, xid, t);
     else if (t->status == TXN_ROLLING_BACK && t->waits_for == TXN_WAIT_CHILDREN)
         txn_back_begin(a, xid, t);
+    else if (t->status == TXN_PREPARING && t->two_phase.concluded)
+        delegate_decide_commit(a, xid, t);
     else
         return;
     txn_save(a, xid, t);
@@ -359,6 +362,24 @@ static void turn_children(struct apply *a, struct assent_bytes xid, struct txn *
     txn_save(a, xid, t);
     if (open == 0)
         go_on(a, xid, t);
+}
+
+struct store_key nest_roll_back_undecided(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    uint32_t n;
+    struct store_key undone = {.size = 0}, *list = nest_list_children(a->txn, xid, t, &n);
+    for (uint32_t i = 0; i < n; i++) {
+        struct txn child;
+        if (!txn_load(a->txn, key_bytes(&list[i]), &child))
+            continue;
+        if (is_undecided(&child))
+            txn_back(a, key_bytes(&list[i]), &child,
+                     bytes_of("the transaction around it committed without its vote"));
+        if (child.steps && (txn_stands(&child) == TXN_ROLLING_BACK || child.status == TXN_ROLLED_BACK))
+            undone = list[i];
+    }
+    free(list);
+    return undone;
 }
 
 /* The parent counts a child that moved. */

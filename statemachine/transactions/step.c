@@ -2,6 +2,7 @@
 #include "statemachine/transactions/step.h"
 
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -122,8 +123,11 @@ int txn_step(struct apply *a)
     struct branch_plan plan;
     struct step_path path = {.n = 0};
     struct txn owner;
+    struct txn_callback query;
     uint32_t ordinal;
     int rv = parse_plan(a, &plan);
+    if (rv == ASSENT_OK)
+        rv = delegate_parse_announcement(a, &query);
     const struct assent_bytes unbegun = on_demand_find_xid(a);
     if (rv == ASSENT_OK && unbegun.size > 0 && (rv = on_demand_check(a, unbegun)) == ASSENT_OK)
         on_demand_begin(a, unbegun, NULL); /* nothing below refuses the first step of a new transaction */
@@ -137,6 +141,8 @@ int txn_step(struct apply *a)
                       (const char *)plan.name.base);
     if (owner.branches == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
+    if ((rv = delegate_announce_query(a, xid, &owner, &query)) != ASSENT_OK)
+        return rv;
     mark_path(a, &path);
     owner.steps = true;
     if (a->level >= LEVEL_ORDERED_CONFIRMS && owner.order == TXN_PARALLEL &&
@@ -144,11 +150,14 @@ int txn_step(struct apply *a)
         owner.two_phase.orders_confirms = shares_service(a, xid, &owner, &plan);
     branch_add(a, xid, &owner, &plan);
     txn_save(a, xid, &owner);
-    codec_map(a->out, 4 + txn_incarnation_pairs(&owner));
+    codec_map(a->out, 4 + txn_incarnation_pairs(&owner) + owner.two_phase.delegated);
     codec_pair_text(a->out, "xid", scoped_name(xid, NULL));
     codec_pair_text(a->out, "branch", plan.name);
     codec_pair_cstr(a->out, "status", txn_status_name(owner.status));
     codec_pair_uint(a->out, "branchCount", owner.branches);
     txn_show_incarnation(a->out, &owner);
+    if (owner.two_phase.delegated)
+        codec_pair_text(a->out, "callerBranch",
+                        query.name.size > 0 ? query.name : txn_callback_load(a->txn, xid).name);
     return ASSENT_OK;
 }

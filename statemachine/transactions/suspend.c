@@ -205,7 +205,8 @@ static void active_again(struct apply *a, struct assent_bytes xid, struct txn *t
  * an operator has repaired should not roll back. */
 static bool renew_deadline(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    if (a->level < LEVEL_RENEWED_DEADLINES || !txn_two_phase(t->mode) || t->restored || t->deadline_us == 0 ||
+    if (a->level < LEVEL_RENEWED_DEADLINES || !txn_two_phase(t->mode) ||
+        (t->restored && !delegate_is_open(t)) || t->deadline_us == 0 ||
         (t->status != TXN_ACTIVE && t->status != TXN_RUNNING))
         return false;
     if (t->deadline_us <= a->now_us)
@@ -262,6 +263,10 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint3
     enum sm_op op, skipped_op = (enum sm_op)0;
     txn_move(t, t->suspended_from);
     t->suspended_from = (enum txn_status)0;
+    if (t->two_phase.concluded) {
+        delegate_decide_commit(a, xid, t);
+        return;
+    }
     if (t->status == TXN_RUNNING)
         t->token = a->token;
     if (t->mode == TXN_MODE_SAGA)
@@ -303,13 +308,18 @@ static void skip_query(struct apply *a, struct assent_bytes xid, struct txn *t)
         txn_move(t, TXN_ACTIVE);
     t->suspended_from = (enum txn_status)0;
     t->failures = 0;
+    if (t->two_phase.delegated) {
+        t->two_phase.wants_rollback = false; /* the reason is the operator's by now */
+        delegate_decide_commit(a, xid, t);
+        return;
+    }
     txn_decide(a, xid, t, TXN_COMMITTING);
     txn_save(a, xid, t);
 }
 
 bool txn_may_skip_query(const struct txn *t)
 {
-    return (t->message.outbox && txn_stands(t) == TXN_ACTIVE) || delegate_is_open(t);
+    return (t->message.outbox && txn_stands(t) == TXN_ACTIVE) || delegate_is_querying(t);
 }
 
 bool txn_may_skip_branch(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan,

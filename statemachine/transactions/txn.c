@@ -395,7 +395,7 @@ int txn_commit(struct apply *a)
     if (t.status == TXN_STOPPED || stands == TXN_ROLLING_BACK || stands == TXN_ROLLED_BACK)
         return refuse_commit(a, &t);
     if (delegate_is_open(&t))
-        return delegate_refuse_decision(a);
+        return delegate_refuse_decision(a, &t);
     if (t.mode == TXN_MODE_SAGA)
         return refuse(a, ASSENT_INVALID, "a saga commits when its last step is done");
     if (t.mode == TXN_MODE_MESSAGE || t.mode == TXN_MODE_WORKFLOW)
@@ -426,6 +426,10 @@ int txn_commit(struct apply *a)
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
     doubt_clear(t); /* of a nested one: the transaction around it has been settled */
+    if (delegate_is_open(t)) {
+        delegate_request_rollback(a, xid, t, reason);
+        return;
+    }
     if (t->mode == TXN_MODE_SAGA) {
         saga_back(a, xid, t, reason);
         return;
@@ -538,8 +542,10 @@ int txn_rollback(struct apply *a)
     MARK_IF(ROLLBACK_TOO_LATE, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED || waits)
         return txn_decided(a, &t);
-    if (delegate_is_open(&t))
-        return delegate_refuse_decision(a);
+    const bool is_proven = delegate_is_open(&t) &&
+                           delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_ROLLBACK_CALLER_BRANCH));
+    if (t.two_phase.concluded || (delegate_is_querying(&t) && !is_proven && !t.two_phase.wants_rollback))
+        return delegate_refuse_decision(a, &t);
     if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
         return refuse(a, ASSENT_INVALID, "a workflow is ended by who runs it");
     txn_flag(a, xid, &t, outcome, arg_bytes(a->command, TXN_ROLLBACK_REASON));
@@ -549,7 +555,7 @@ int txn_rollback(struct apply *a)
         t.asked = true;
         if (arg_bool(a->command, TXN_ROLLBACK_OVER, false))
             seata_over(a, xid, &t);
-        txn_back(a, xid, &t, arg_bytes(a->command, TXN_ROLLBACK_REASON));
+        (is_proven ? delegate_decide_rollback : txn_back)(a, xid, &t, arg_bytes(a->command, TXN_ROLLBACK_REASON));
     }
     return txn_answer(a, xid, &t);
 }
@@ -565,7 +571,7 @@ void txn_timer(struct apply *a, struct assent_bytes id)
     struct store_key xid;
     key_init(&xid);
     key_tail(&xid, id);
-    if (t.restored) {
+    if (t.restored && !delegate_is_open(&t)) {
         doubt_raise(a, key_bytes(&xid), &t);
         return;
     }

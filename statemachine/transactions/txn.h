@@ -111,6 +111,8 @@ enum txn_wait {
 struct txn_phases {
     bool execute;           /* the coordinator calls the tries */
     bool delegated;         /* the caller's database decides, and has a query: delegate.h */
+    bool wants_rollback;    /* it waits for the caller's row only to roll back, and has that reason */
+    bool concluded;         /* that row has committed, but the commit has to wait */
     bool orders_confirms;   /* those of its steps run one at a time: step.h */
     bool releases;          /* its prepared branches are called although it waits */
     bool releases_at;       /* and so are its AT branches */
@@ -264,7 +266,7 @@ void txn_flag_left_writes(struct apply *a, struct assent_bytes xid, struct txn *
 struct assent_bytes txn_cut_error(const struct apply *a, struct assent_bytes error);
 
 /* Turn back what was not decided, for a reason: what is going forward, or waits for an operator
- * on that way.  Saves. */
+ * on that way.  If the caller's row decides, it only asks for that row (delegate.h).  Saves. */
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
 /* Its children are back: its own calls begin.  Does not save. */
 void txn_back_begin(struct apply *a, struct assent_bytes xid, struct txn *t);

@@ -31,6 +31,7 @@ enum { TXN_HAS_STEPS = 32, TXN_RELEASES = 64, TXN_HAS_DEFAULT_OWNER = 128 }; /* 
 enum { TXN_ORDERS_CONFIRMS = TXN_IS_OUTBOX }; /* with TXN_HAS_STEPS, which no message has */
 /* In a last byte, which is left out if it is zero. */
 enum { TXN_RELEASES_AT = 1, TXN_HAS_NO_TOPICS = 2, TXN_IS_DELAYED = 4, TXN_MUST_COMMIT = 32 };
+enum { TXN_WANTS_ROLLBACK = 8, TXN_IS_CONCLUDED = 16 };    /* likewise */
 enum { TXN_LEAVES_WRITES = 64, TXN_HAS_SENDER_KEY = 128 }; /* likewise */
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
@@ -309,7 +310,9 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
         (uint8_t)((t->two_phase.releases_at ? TXN_RELEASES_AT : 0) |
                   (t->message.no_topics ? TXN_HAS_NO_TOPICS : 0) | (t->message.delayed ? TXN_IS_DELAYED : 0) |
                   (t->leaves_writes ? TXN_LEAVES_WRITES : 0) | (t->saga.must_commit ? TXN_MUST_COMMIT : 0) |
-                  (t->has_sender_key ? TXN_HAS_SENDER_KEY : 0));
+                  (t->has_sender_key ? TXN_HAS_SENDER_KEY : 0) |
+                  (t->two_phase.wants_rollback ? TXN_WANTS_ROLLBACK : 0) |
+                  (t->two_phase.concluded ? TXN_IS_CONCLUDED : 0));
     const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || last != 0;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
@@ -404,6 +407,8 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         t->message.no_topics = (flags & TXN_HAS_NO_TOPICS) != 0;
         t->saga.must_commit = (flags & TXN_MUST_COMMIT) != 0;
         t->message.delayed = (flags & TXN_IS_DELAYED) != 0;
+        t->two_phase.wants_rollback = (flags & TXN_WANTS_ROLLBACK) != 0;
+        t->two_phase.concluded = (flags & TXN_IS_CONCLUDED) != 0;
         t->leaves_writes = (flags & TXN_LEAVES_WRITES) != 0;
         t->has_sender_key = (flags & TXN_HAS_SENDER_KEY) != 0;
     }

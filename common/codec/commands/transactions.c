@@ -120,6 +120,11 @@ static const struct field txn_step_fields[] = {
     [TXN_STEP_TRACEPARENT] = TEXT("traceparent", FIELD_VOLATILE, TRACEPARENT_BYTES_MAX),
     [TXN_STEP_TRACESTATE] = TEXT("tracestate", FIELD_VOLATILE, TRACESTATE_BYTES_MAX),
     [TXN_STEP_APPLICATION] = NAME("application", FIELD_INTERNAL | FIELD_VOLATILE),
+    [TXN_STEP_CALLER_BRANCH] = NAME("callerBranch", SINCE(LEVEL_ANNOUNCED_QUERIES)),
+    [TXN_STEP_QUERY_URL] = TEXT("queryUrl", SINCE(LEVEL_ANNOUNCED_QUERIES), ASSENT_URL_BYTES_MAX),
+    [TXN_STEP_QUERY_SIGNING_KEY] = TEXT(
+        "querySigningKey", FIELD_BODY | FIELD_SECRET | SINCE(LEVEL_ANNOUNCED_QUERIES), STEP_KEY_BYTES_MAX),
+    [TXN_STEP_QUERY_PAYLOAD] = BODY("queryPayload", SINCE(LEVEL_ANNOUNCED_QUERIES)),
     END,
 };
 static const struct field txn_delegate_fields[] = {
@@ -485,6 +490,9 @@ static const struct field txn_rollback_fields[] = {
     [TXN_ROLLBACK_KEEP] = BOOL("keep", FIELD_INTERNAL),
     [TXN_ROLLBACK_OVER] = BOOL("over", FIELD_INTERNAL),
     [TXN_ROLLBACK_OUTCOME] = WORD("outcome", 0, "HEURISTIC UNVERIFIED"),
+    [TXN_ROLLBACK_CALLER_BRANCH] = NAME("callerBranch", SINCE(LEVEL_ANNOUNCED_QUERIES)),
+    [TXN_ROLLBACK_FAILED_BRANCH] = NAME("failedBranch", SINCE(LEVEL_STEP_HISTORY)),
+    [TXN_ROLLBACK_FAILURE] = TEXT("failure", SINCE(LEVEL_STEP_HISTORY), ASSENT_PAYLOAD_BYTES_MAX),
     END,
 };
 static const struct field branch_report_fields[] = {

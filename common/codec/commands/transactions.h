@@ -137,7 +137,12 @@ enum {
     TXN_STEP_OWNER,
     TXN_STEP_TRACEPARENT,
     TXN_STEP_TRACESTATE,
-    TXN_STEP_APPLICATION
+    TXN_STEP_APPLICATION,
+    /* The caller's query (statemachine/transactions/delegate.h): all four, or none. */
+    TXN_STEP_CALLER_BRANCH,
+    TXN_STEP_QUERY_URL,
+    TXN_STEP_QUERY_SIGNING_KEY,
+    TXN_STEP_QUERY_PAYLOAD
 };
 enum {
     TXN_DELEGATE_XID,
@@ -386,9 +391,12 @@ enum {
 enum {
     TXN_ROLLBACK_XID,
     TXN_ROLLBACK_REASON,
-    TXN_ROLLBACK_KEEP,   /* as TXN_COMMIT_KEEP; and a saga is never rolled back this way */
-    TXN_ROLLBACK_OVER,   /* as TXN_COMMIT_OVER */
-    TXN_ROLLBACK_OUTCOME /* work outside the transaction may have been committed */
+    TXN_ROLLBACK_KEEP,          /* as TXN_COMMIT_KEEP; and a saga is never rolled back this way */
+    TXN_ROLLBACK_OVER,          /* as TXN_COMMIT_OVER */
+    TXN_ROLLBACK_OUTCOME,       /* work outside the transaction may have been committed */
+    TXN_ROLLBACK_CALLER_BRANCH, /* the caller's row of this branch will never commit */
+    TXN_ROLLBACK_FAILED_BRANCH, /* the first step that has failed */
+    TXN_ROLLBACK_FAILURE        /* its message; a long one is cut, since the rollback matters more */
 };
 enum {
     BRANCH_REPORT_XID,

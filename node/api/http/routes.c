@@ -99,7 +99,7 @@ SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, 
 SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
 SHAPE(step_registered, "StepRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
-      UINT("branchCount"), MAYBE(TEXT, "incarnation"));
+      UINT("branchCount"), MAYBE(TEXT, "incarnation"), MAYBE(TEXT, "callerBranch"));
 SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS));
 SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       WORD("branchStatus", BRANCHES));

@@ -124,7 +124,7 @@ int order_check(struct apply *a, const struct order *o)
 int act_check(struct apply *a, const struct txn *t, enum act act)
 {
     enum txn_status stands = txn_stands(t);
-    const bool ends_query = delegate_is_open(t) && (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
+    const bool ends_query = delegate_is_querying(t) && (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
     const uint32_t from = acts[act].from | (act == ACT_SKIP && t->message.outbox ? BIT(TXN_ACTIVE) : 0) |
                           (ends_query ? BIT(TXN_PREPARING) : 0);
     if ((from & BIT(t->status)) == 0 ||
@@ -134,6 +134,8 @@ int act_check(struct apply *a, const struct txn *t, enum act act)
         return refuse(a, ASSENT_INVALID,
                       "only the application can compensate a workflow: let it end the workflow as FAILED, or "
                       "give the workflow up with force");
+    if (act == ACT_BACK && t->two_phase.concluded)
+        return delegate_refuse_decision(a, t);
     if (act == ACT_BACK && stands == TXN_COMMITTING)
         return refuse(a, ASSENT_TXN_DECIDED, "the transaction was %s", txn_status_name(stands));
     return ASSENT_OK;
@@ -143,7 +145,7 @@ static int branch_correct(struct apply *a, struct assent_bytes xid, const struct
                           struct assent_bytes name);
 
 static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o,
-                       struct assent_bytes reason)
+                       const struct decision *decision, struct assent_bytes reason)
 {
     int rv;
     switch (o->act) {
@@ -170,6 +172,8 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
     case ACT_BACK:
         if (txn_stands(t) == TXN_ROLLING_BACK)
             txn_unsuspend(a, xid, t);
+        else if (decision_passes_over_row(a, t, decision))
+            delegate_decide_rollback(a, xid, t, reason);
         else
             txn_back(a, xid, t, reason);
         return ASSENT_OK;
@@ -256,7 +260,7 @@ int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struc
     }
     if (settles ? t->outcome == TXN_OUTCOME_IN_DOUBT : acts[o->act].why || t->status == TXN_SUSPENDED)
         txn_because(a, t, bytes_of(text));
-    rv = act_perform(a, xid, t, o, bytes_of(text));
+    rv = act_perform(a, xid, t, o, &decision, bytes_of(text));
     if (rv != ASSENT_OK)
         return rv;
     txn_flag(a, xid, t, flag.outcome, bytes_of(flag.error));

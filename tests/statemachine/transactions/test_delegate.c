@@ -151,6 +151,9 @@ static void an_operators_rollback_is_flagged(void **state)
 {
     struct sm_harness *h = *state;
     assert_int_equal(act(h, "back", ""), ASSENT_OK);
+    check_state(h, "PREPARING", "");
+    assert_string_equal(due(h), "p/00:query");
+    assert_int_equal(act(h, "back", ",'override':true"), ASSENT_OK);
     check_state(h, "ROLLING_BACK", "UNVERIFIED");
     assert_int_equal(conclude(h, "row", true), ASSENT_OK);
     check_state(h, "ROLLING_BACK", "HEURISTIC");
@@ -206,9 +209,77 @@ static void other_transactions_cannot_delegate(void **state)
     assert_int_equal(delegate(h, "p", "row"), ASSENT_TXN_DECIDED);
 }
 
+/* ---- announced queries ---- */
+
+#define ANNOUNCEMENT "'queryUrl':'http://shop/q','querySigningKey':'" KEY "','queryPayload':{}"
+
+static int announce(struct sm_harness *h, const char *xid, const char *step, const char *row)
+{
+    char args[512];
+    snprintf(args, sizeof args,
+             "{'xid':'%s','branch':'%s','step':'pay','confirmUrl':'http://pay/c','cancelUrl':'http://pay/x',"
+             "'signingKey':'" KEY "','callerBranch':'%s'," ANNOUNCEMENT "}",
+             xid, step, row);
+    return sm_run(h, COMMAND_TXN_STEP, args);
+}
+
+static int set_up_announced(void **state)
+{
+    const int rv = sm_harness_setup(state);
+    struct sm_harness *h = *state;
+    reach_level(h, "'incarnation':1");
+    begun(h, "p", "", "");
+    assert_int_equal(announce(h, "p", "s", "row"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "callerBranch"), "row");
+    return rv;
+}
+
+static void a_conclusion_commits_without_a_delegation(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(announce(h, "p", "t", "other"), ASSENT_CONFLICT);
+    ok(h, COMMAND_TXN_STEP, "{'xid':'p','branch':'claim'}");
+    assert_string_equal(sm_text(h, "callerBranch"), "row");
+    assert_int_equal(commit(h, "p"), ASSENT_CONFLICT);
+    assert_int_equal(conclude(h, "other", true), ASSENT_CONFLICT);
+    assert_int_equal(delegate(h, "p", "other"), ASSENT_CONFLICT);
+    sm_advance(h, 30000);
+    assert_string_equal(due(h), "");
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK);
+    sm_advance(h, 60000);
+    assert_string_equal(due(h), "p/s:confirm");
+    assert_int_equal(sm_run(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','callerBranch':'row'}"), ASSENT_TXN_DECIDED);
+    check_state(h, "COMMITTING", "");
+}
+
+static void the_callers_rollback_needs_no_query(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_ROLLBACK,
+       "{'xid':'p','callerBranch':'row','failedBranch':'s','failure':'no money','outcome':'HEURISTIC',"
+       "'reason':'a service has not joined'}");
+    assert_string_equal(due(h), "p/s:cancel");
+    check_state(h, "ROLLING_BACK", "HEURISTIC");
+    begun(h, "plain", "", "");
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'plain','callerBranch':'row'}");
+    stands(h, "plain", "ROLLED_BACK");
+}
+
+static void the_caller_may_still_delegate(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(delegate(h, "p", "row"), ASSENT_OK);
+    check_state(h, "PREPARING", "");
+    assert_int_equal(sm_run(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','callerBranch':'other'}"), ASSENT_CONFLICT);
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','callerBranch':'row'}");
+    sm_advance(h, 60000);
+    assert_string_equal(due(h), "p/s:cancel");
+}
+
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up_delegated, sm_harness_teardown)
+#define TEST(name)      cmocka_unit_test_setup_teardown(name, set_up_delegated, sm_harness_teardown)
+#define ANNOUNCED(name) cmocka_unit_test_setup_teardown(name, set_up_announced, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
         TEST(the_callers_commit_commits_the_tree),
         TEST(neither_a_timeout_nor_a_late_request_ends_it),
@@ -221,6 +292,9 @@ int main(void)
         TEST(an_operators_stop_is_flagged),
         cmocka_unit_test_setup_teardown(other_transactions_cannot_delegate, sm_harness_setup,
                                         sm_harness_teardown),
+        ANNOUNCED(a_conclusion_commits_without_a_delegation),
+        ANNOUNCED(the_callers_rollback_needs_no_query),
+        ANNOUNCED(the_caller_may_still_delegate),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
