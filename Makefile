@@ -213,8 +213,7 @@ bench/move: build
 
 step-chain: programs
 	@deploy/setup.sh integration
-	@for database in postgresql mariadb; do \
-		tests/conformance/faults.py $(RELEASE) go java python typescript --database $$database || exit; done
+	@tests/conformance/faults.py $(RELEASE) go java python typescript
 
 conformance: programs
 	@deploy/setup.sh integration

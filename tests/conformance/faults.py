@@ -4,6 +4,7 @@
 In the end, the caller's row must exist exactly if the transaction has committed and its steps stand."""
 import argparse
 import contextlib
+import functools
 import json
 import re
 import select
@@ -12,7 +13,6 @@ import signal
 import socket
 import socketserver
 import sqlite3
-import subprocess
 import sys
 import threading
 from pathlib import Path
@@ -22,14 +22,15 @@ sys.path.append(str(HERE.parent / "lib"))
 from databases import MySql, Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
-from points import Chain  # noqa: E402
+from points import AFTER_COMMIT, AFTER_DELEGATION, BEFORE_COMMIT, Chain, Orders  # noqa: E402
 from processes import until  # noqa: E402
+from run import LANGUAGES, build_services  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
-from services import ENDS, Service, World  # noqa: E402
-from situations import add_to, check, list_undone  # noqa: E402
+from services import ENDS, Service, World, draw_id  # noqa: E402
+from situations import add_to, check, has_postgresql, list_undone  # noqa: E402
 
-FAULTS = []
-BEFORE_COMMIT, AFTER_COMMIT = "after caller delegate", "before caller conclude"  # the caller's local commit
+OF_EACH, OF_ALL = [], []  # faults that hit one service, and those that hit all at once
+SERVERS = {"postgresql": Postgres, "mariadb": functools.partial(MySql, ["innodb-flush-log-at-trx-commit=2"])}
 STOPPED_MAX = 3  # a service has four connections, and a callback needs one
 WHY = "--by", "ann", "--reason", "restored"
 
@@ -64,96 +65,104 @@ class DatabaseLink(socketserver.BaseRequestHandler):
                 (self.request if source is database else database).sendall(data)
 
 
-def read_states(chain, order):
-    """Of the transactions that it has begun."""
-    responses = (chain.world.cluster.send("GET", f"/api/v1/transaction/status/{xid}") for xid in list(order.xids))
-    return [json.loads(text)["data"] for status, text in responses if status != 404]
+def list_chains(world):
+    """Each language has each role once.  SQLite has only a caller."""
+    services = [service for service in world.services if not isinstance(service, SqliteCaller)]
+    chains = [Chain(*(services[(first + role) % len(services)] for role in range(3))) for first in range(len(services))]
+    return chains + [chains[0]._replace(caller=caller) for caller in world.services if caller not in services]
 
 
-def expire(chain, order):
-    """Does at once what the timeouts would.  The cluster refuses that if the caller's row decides."""
-    for xid in list(order.xids):
-        chain.world.cluster.send("POST", "/api/v1/transaction/rollback", {"xid": xid})
+def find_chain(caller):
+    return next(chain for chain in list_chains(caller.world) if chain.caller is caller)
 
 
-def check_order(chain, order):
+def read_state(order):
+    """None if its transaction has not begun."""
+    status, text = order.chain.caller.world.cluster.send("GET", f"/api/v1/transaction/status/{order.xid}")
+    return None if status == 404 else json.loads(text)["data"]
+
+
+def expire(order):
+    """Does at once what the timeout would.  If the caller's row decides, the cluster sends the query."""
+    order.chain.caller.world.cluster.send("POST", "/api/v1/transaction/rollback", {"xid": order.xid})
+
+
+def check_order(order):
     """Returns whether it stands."""
-    outcome = order.outcome.result()
-    until(lambda: not order.open_requests, "the order's requests end")
-    if outcome != "committed":
-        expire(chain, order)
-    until(lambda: all(state["status"] in ENDS for state in read_states(chain, order)), f"the order at '{order.stop}' ends")
-    stands, ends = chain.caller.read_events(order.id) == ["order"], read_states(chain, order)
-    held, booked = chain.middle.read_events(order.held_id), chain.last.read_events(order.booked_id)
-    found = order.stop, outcome, stands, held, booked, ends
+    caller, middle, last = order.chain
+    until(lambda: not (state := read_state(order)) or state["status"] in ENDS, f"the order at '{order.stop}' ends")
+    outcome, stands, end = order.outcome.result(), caller.read_events(order.id) == ["order"], read_state(order)
+    held, booked = middle.read_events(order.held_id), last.read_events(order.booked_id)
+    found = [service.label for service in order.chain], order.stop, outcome, stands, held, booked, end
     assert outcome != ("rolled back" if stands else "committed"), found
-    assert all((end["status"], end.get("outcome", "")) == ("COMMITTED" if stands else "ROLLED_BACK", "") for end in ends), found
+    assert not end or (end["status"], end.get("outcome", "")) == ("COMMITTED" if stands else "ROLLED_BACK", ""), found
     if stands:
-        assert ends and (held, booked) == (["hold", "confirm"], ["book"]), found
+        assert end and (held, booked) == (["hold", "confirm"], ["book"]), found
     else:
         assert held in ([], ["hold", "cancel"]) and booked in ([], list_undone(order.booked_id)), found
     return stands
 
 
-def check_fault(services, cause, repair, rolls_back=True):
-    """Several orders share one fault, because restarts are slow."""
-    with Chain(*services) as chain:
-        points, count, stands = chain.list_points(), 1 if isinstance(chain.caller, SqliteCaller) else STOPPED_MAX, {}
-        for first in range(0, len(points), count):
-            orders = [chain.stop_order(point) for point in points[first:first + count]]
+def check_orders(stopped):
+    """Returns whether each stands, by its chain and point."""
+    for order in stopped:
+        outcome = order.outcome.result()
+        until(lambda order=order: not order.open_requests, "the order's requests end")
+        if outcome != "committed":
+            expire(order)
+    return {(order.chain, order.stop): check_order(order) for order in stopped}
+
+
+def check_fault(chains, cause, repair, rolls_back=True):
+    """The orders of all chains share each fault, because restarts are slow."""
+    with Orders(chains[0].caller.world) as orders:
+        left, stands = {chain: orders.list_points(chain) for chain in chains}, {}
+        while any(left.values()):
+            stopped = [orders.stop_order(chain, points.pop(0)) for chain, points in left.items()
+                       for _ in range(min(len(points), 1 if isinstance(chain.caller, SqliteCaller) else STOPPED_MAX))]
             cause()
-            chain.release()
-            repair(chain, orders)
-            stands |= {order.stop: check_order(chain, order) for order in orders}
-    assert BEFORE_COMMIT in stands and stands[AFTER_COMMIT] and not (rolls_back and all(stands.values())), stands
+            orders.release()
+            repair(stopped)
+            stands |= check_orders(stopped)
+    for chain in chains:
+        own = {point: has_stood for (one, point), has_stood in stands.items() if one == chain}
+        assert own[AFTER_COMMIT] and not (rolls_back and all(own.values())), own
     print(f"       at {len(stands)} points; {sum(stands.values())} orders stand", flush=True)
 
 
-def check_kill(services, victim):
-    check_fault(services, victim.kill, lambda *_: victim.revive())
+@add_to(OF_EACH, is_exclusive=True)
+def a_service_is_killed_in_each_role(victim, _):
+    chains = [chain for chain in list_chains(victim.world)
+              if victim is chain.caller or victim in chain and not isinstance(chain.caller, SqliteCaller)]
+    check_fault(chains, victim.kill, lambda _: victim.revive())
 
 
-@add_to(FAULTS, is_exclusive=True)
-def the_caller_is_killed(caller, middle, last, _):
-    check_kill((caller, middle, last), caller)
-
-
-@add_to(FAULTS, is_exclusive=True)
-def the_middle_service_is_killed(caller, middle, last, _):
-    check_kill((caller, middle, last), middle)
-
-
-@add_to(FAULTS, is_exclusive=True)
-def the_last_service_is_killed(caller, middle, last, _):
-    check_kill((caller, middle, last), last)
-
-
-@add_to(FAULTS, is_exclusive=True)
-def the_leader_is_killed(caller, middle, last, _):
-    cluster = caller.world.cluster
-    check_fault((caller, middle, last), cluster.kill_leader, lambda *_: cluster.start(), rolls_back=False)
-
-
-@add_to(FAULTS, is_exclusive=True)
-def the_caller_is_paused_beyond_the_timeout(caller, middle, last, _):
-    def resume(chain, orders):
+@add_to(OF_EACH, is_exclusive=True)
+def the_caller_is_paused_beyond_the_timeout(caller, _):
+    def resume(stopped):
         try:
-            for order in orders:
-                expire(chain, order)
+            for order in stopped:
+                expire(order)
         finally:
             caller.process.send_signal(signal.SIGCONT)
 
-    check_fault((caller, middle, last), lambda: caller.process.send_signal(signal.SIGSTOP), resume)
+    check_fault([find_chain(caller)], lambda: caller.process.send_signal(signal.SIGSTOP), resume)
 
 
-@add_to(FAULTS, is_exclusive=True)
-def the_database_server_is_killed(caller, middle, last, _):
-    server = caller.world.server
-    check_fault((caller, middle, last), server.kill, lambda *_: server.start())
+@add_to(OF_ALL, is_exclusive=True)
+def the_leader_is_killed(service, *_):
+    cluster = service.world.cluster
+    check_fault(list_chains(service.world), cluster.kill_leader, lambda _: cluster.start(), rolls_back=False)
 
 
-@add_to(FAULTS, is_exclusive=True)
-def the_response_to_the_commit_is_lost(caller, middle, last, _):
+@add_to(OF_ALL, is_exclusive=True)
+def the_database_server_is_killed(service, *_):
+    chains = [chain for chain in list_chains(service.world) if not isinstance(chain.caller, SqliteCaller)]
+    check_fault(chains, service.world.server.kill, lambda _: service.world.server.start())
+
+
+@add_to(OF_EACH, when=lambda caller: not isinstance(caller, SqliteCaller), is_exclusive=True)
+def the_response_to_the_commit_is_lost(caller, _):
     def restart_caller(port):
         caller.kill()
         caller.database_port = port
@@ -165,12 +174,13 @@ def the_response_to_the_commit_is_lost(caller, middle, last, _):
         stack.callback(link.shutdown)
         stack.callback(restart_caller, link.database_port)
         restart_caller(link.server_address[1])
-        chain = stack.enter_context(Chain(caller, middle, last))
-        chain.list_points()
-        order = chain.stop_order(BEFORE_COMMIT)
-        link.loses_commit = True
-        chain.release()
-        assert check_order(chain, order) and not link.loses_commit
+        orders, chain = stack.enter_context(Orders(caller.world)), find_chain(caller)
+        orders.list_points(chain)
+        for point in BEFORE_COMMIT, AFTER_DELEGATION:
+            order = orders.stop_order(chain, point)
+            link.loses_commit = True
+            orders.release()
+            assert check_orders([order])[chain, point] and not link.loses_commit
 
 
 def restore_cluster(cluster, backup):
@@ -192,56 +202,52 @@ def skip_refused_cancel(world, xid):
     world.cluster.ctl("txn", "skip", xid, "--branch", branch, *WHY, check=True)
 
 
-@add_to(FAULTS, is_exclusive=True)
-def the_row_decides_after_a_restore(caller, middle, last, id):
-    """The backup has an order on each side of its commit, and both commit later.  Then the first one's row is pruned."""
-    world = caller.world
-    with Chain(caller, middle, last) as chain:
-        pruned, kept = chain.stop_order(AFTER_COMMIT), chain.stop_order(BEFORE_COMMIT)
-        world.cluster.ctl("snapshot", "save", backup := world.cluster.folder / id, check=True)
-        chain.release()
-        assert check_order(chain, pruned) and check_order(chain, kept)
-    caller.execute(f"delete from assent_branch where xid = '{world.find_xid(pruned.id)}'")
+@add_to(OF_ALL, is_exclusive=True)
+def the_row_decides_after_a_restore(service, *_):
+    """The backup has orders on each side of their commit, and all commit later.  Then the row of one is pruned."""
+    world, chains = service.world, list_chains(service.world)
+    with Orders(world) as orders:
+        pruned = [orders.stop_order(chain, AFTER_COMMIT) for chain in chains]
+        kept = [orders.stop_order(chain, BEFORE_COMMIT) for chain in chains]
+        kept += [orders.stop_order(chain, AFTER_DELEGATION) for chain in chains if not isinstance(chain.caller, SqliteCaller)]
+        world.cluster.ctl("snapshot", "save", backup := world.cluster.folder / draw_id(), check=True)
+        orders.release()
+        assert all(check_orders(pruned + kept).values())
+    for order in pruned:
+        order.chain.caller.execute(f"delete from assent_branch where xid = '{order.xid}'")
     restore_cluster(world.cluster, backup)
-    skip_refused_cancel(world, world.find_xid(pruned.id))
-    check(world.await_end(pruned.id), "ROLLED_BACK UNVERIFIED")
-    check(middle.read_events(pruned.held_id), ["hold", "confirm"])
-    check(world.await_end(kept.id), "COMMITTED UNVERIFIED")
-    check(middle.read_events(kept.held_id) + last.read_events(kept.booked_id), ["hold", "confirm", "book"])
-
-
-def list_runs(world, commands):
-    """Each language has each role once.  With Python, there is also a caller on SQLite."""
-    services = list(world.services)
-    chains = [[services[(first + role) % len(services)] for role in range(3)] for first in range(len(services))]
-    runs = [(fault, chain) for fault in FAULTS for chain in chains]
-    if "python" in commands:
-        world.services.append(caller := SqliteCaller(world, "sqlite", commands["python"]))
-        faults = (the_caller_is_killed, the_leader_is_killed, the_caller_is_paused_beyond_the_timeout,
-                  the_row_decides_after_a_restore)
-        runs += [(fault, [caller, *chains[0][1:]]) for fault in faults]
-    return runs
+    for order in pruned + kept:
+        expire(order)
+    for order in pruned:
+        skip_refused_cancel(world, order.xid)
+        check(world.await_end(order.held_id), "ROLLED_BACK UNVERIFIED")
+        check(order.chain.middle.read_events(order.held_id), ["hold", "confirm"])
+    for order in kept:
+        check(world.await_end(order.held_id), "COMMITTED UNVERIFIED")
+        check(order.chain.middle.read_events(order.held_id), ["hold", "confirm"])
+        check(order.chain.last.read_events(order.booked_id), ["book"])
 
 
 def main():
-    languages = sorted(path.parent.name for path in HERE.glob("*/prepare"))
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=lambda text: Path(text).resolve())
-    parser.add_argument("languages", nargs="+", choices=languages, help="at least three")
-    parser.add_argument("--database", choices=["postgresql", "mariadb"], default="postgresql")
-    parser.add_argument("--only", default="", metavar="PATTERN", help="a regular expression for 'CALLER: FAULT'")
+    parser.add_argument("languages", nargs="+", choices=LANGUAGES, help="at least three")
+    parser.add_argument("--database", choices=SERVERS, help="default: both")
+    parser.add_argument("--only", default="", metavar="PATTERN", help="a regular expression for 'LANGUAGE: FAULT'")
     arguments = parser.parse_args()
     if len(set(arguments.languages)) < 3:
         parser.error("an order needs services in three languages")
-    commands = {language: json.loads(subprocess.check_output([HERE / language / "prepare", arguments.build]))
-                for language in arguments.languages}
+    commands, failures = build_services(arguments.build, arguments.languages)
     isolate_network()
-    server = Postgres() if arguments.database == "postgresql" else MySql(["innodb-flush-log-at-trx-commit=2"])
-    with server, Cluster(arguments.build, 3) as cluster:
-        world = World(cluster, server, commands)
-        runs = [(fault, chain) for fault, chain in list_runs(world, commands)
-                if re.search(arguments.only, f"{chain[0].language}: {fault.__name__}")]
-        failures = run_suite(world, runs)
+    for kind in [arguments.database] if arguments.database else SERVERS:
+        with SERVERS[kind]() as server, Cluster(arguments.build, 3) as cluster:
+            world = World(cluster, server, commands)
+            if "python" in commands and has_postgresql(world.services[0]):
+                world.services.append(SqliteCaller(world, "sqlite", commands["python"]))
+            runs = [(fault, [service]) for fault in OF_EACH for service in world.services]
+            runs += [(fault, world.services) for fault in OF_ALL]
+            failures += run_suite(world, [(fault, services) for fault, services in runs
+                                          if re.search(arguments.only, f"{services[0].label}: {fault.__name__}")])
     exit_with(failures)
 
 

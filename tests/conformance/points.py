@@ -1,22 +1,32 @@
 """Stops orders at a point, which is the moment before or after a request to a called service or to the cluster."""
+import collections
 import concurrent.futures
 import contextlib
 import functools
+import re
 import threading
 
 from processes import until
 from services import draw_id
+from situations import forward_to_old_service
 
 REQUESTS_MAX = 100_000
-ATTEMPTS = 8  # each may use up a pooled connection that an earlier fault has broken
+ORDERS_MAX = 32  # at the same time
+ATTEMPTS = 12  # each may use up a pooled connection that an earlier fault has broken
+BEFORE_COMMIT, AFTER_COMMIT = "after caller work", "before caller conclude"  # the caller's local commit
+BEFORE_DELEGATION, AFTER_DELEGATION = "before caller delegate", "after caller delegate"
+
+# The caller calls the middle service, which runs a TCC step and calls the last one for a saga step.
+Chain = collections.namedtuple("Chain", "caller middle last")
 
 
 class Order:
-    """`outcome` is the future of the caller's response.  `xids` has its transaction and the nested ones."""
+    """`outcome` is the future of the caller's response.  To reach a delegation, the middle service acts like one of 0.6."""
 
-    def __init__(self, stop):
-        self.id, self.stop, self.points, self.xids, self.outcome = draw_id(), stop, [], set(), None
+    def __init__(self, chain, stop):
+        self.id, self.chain, self.stop, self.points, self.xid, self.outcome = draw_id(), chain, stop, [], None, None
         self.held_id, self.booked_id = f"{self.id}h", f"{self.id}b"
+        self.delegates = stop in (BEFORE_DELEGATION, AFTER_DELEGATION)
         self.is_stopped, self.released, self.open_requests = False, threading.Event(), []
 
     def pass_point(self, point):
@@ -30,68 +40,69 @@ class Order:
             self.released.wait()
 
 
-class Chain(contextlib.ExitStack):
-    """The caller calls the middle service, which runs a TCC step and calls the last one for a saga step."""
+class Orders(contextlib.ExitStack):
+    """The orders of several chains, which may share their services."""
 
-    def __init__(self, caller, middle, last):
+    def __init__(self, world):
         super().__init__()
-        self.caller, self.middle, self.last, self.world, self.orders = caller, middle, last, caller.world, []
-        self.threads = self.enter_context(concurrent.futures.ThreadPoolExecutor(8))
+        self.orders = []
+        self.threads = self.enter_context(concurrent.futures.ThreadPoolExecutor(ORDERS_MAX))
         self.callback(self.release)
-        for proxy, path, role, sender in ((caller.uplink, "/transaction/", "caller", caller),
-                                          (middle.gateway, "/work", "caller", caller),
-                                          (middle.uplink, "/transaction/", "middle", middle),
-                                          (last.gateway, "/work", "middle", middle),
-                                          (last.uplink, "/transaction/", "last", last)):
-            self.enter_context(proxy.intercept(path, functools.partial(self.pass_request, proxy, role, sender), REQUESTS_MAX))
+        for service in world.services:
+            for proxy, path in (service.uplink, "/transaction/"), (service.gateway, "/work"):
+                handle = functools.partial(self.pass_request, service, proxy)
+                self.enter_context(proxy.intercept(path, handle, REQUESTS_MAX, self.find_order, is_required=False))
 
     def find_order(self, request):
-        """A step's argument has the order's id, and its registration names the transactions."""
-        fields = request.json() if request.body else {}
-        xids = {fields[name] for name in ("xid", "parent") if fields.get(name)}
-        for order in self.orders:
-            if order.id.encode() in request.body or xids & order.xids:
-                order.xids |= xids
+        """The caller's request has the order's id, and its header names the transaction."""
+        for order in reversed(self.orders):
+            if not order.xid and order.id.encode() in request.body:
+                order.xid = re.search("parent=([^,]+)", request.headers["assent-transaction"])[1]
+            if order.xid and (order.xid.encode() in request.body or order.id.encode() in request.body):
                 return order
         return None
 
-    def pass_request(self, proxy, role, sender, request):
-        if (order := self.find_order(request)) is None:
-            return proxy.forward(request)
-        name, process = f"{role} {request.path.partition('?')[0].rpartition('/')[2]}", sender.process
+    def pass_request(self, service, proxy, request):
+        order = self.find_order(request)
+        sender = order.chain.index(service) - (proxy is service.gateway)
+        name = f"{Chain._fields[sender]} {request.path.partition('?')[0].rpartition('/')[2]}"
+        process, is_old = order.chain[sender].process, order.delegates and name == "caller work"
         order.open_requests.append(request)
         try:
             order.pass_point(f"before {name}")
             if process.poll() is not None:  # as if it had died before sending it
                 return None
-            response = proxy.forward(request)
+            response = forward_to_old_service(service, request) if is_old else proxy.forward(request)
             order.pass_point(f"after {name}")
             return response
         finally:
             order.open_requests.remove(request)
 
-    def place_order(self, stop=None):
-        self.orders.append(order := Order(stop))
-        call = self.middle.make_call({"do": "hold", "id": order.held_id},
-                                     self.last.make_call({"do": "book", "id": order.booked_id}))
-        order.outcome = self.threads.submit(self.caller.order, order.id, call)
+    def place_order(self, chain, stop):
+        self.orders.append(order := Order(chain, stop))
+        call = chain.middle.make_call({"do": "hold", "id": order.held_id},
+                                      chain.last.make_call({"do": "book", "id": order.booked_id}))
+        order.outcome = self.threads.submit(chain.caller.order, order.id, call)
         return order
 
-    def stop_order(self, point):
+    def stop_order(self, chain, point):
+        for service in chain:
+            service.await_announcement()
         for _ in range(ATTEMPTS):
-            order = self.place_order(point)
+            order = self.place_order(chain, point)
             until(lambda order=order: order.is_stopped or order.outcome.done(), f"an order reaches '{point}'")
             if order.is_stopped:
                 return order
             order.released.set()
         raise AssertionError(f"no order reaches '{point}'; the last one has passed {order.points}")
 
-    def list_points(self):
-        """Those of an order without a fault.  The services create their tables during the first one."""
-        self.stop_order("after caller conclude").released.set()
-        sample = self.stop_order("after caller conclude")
+    def list_points(self, chain):
+        """Those of an order without a fault, and of a delegation.  The services create their tables during the first one."""
+        self.stop_order(chain, "after caller conclude").released.set()
+        sample = self.stop_order(chain, "after caller conclude")
         sample.released.set()
-        return sample.points
+        assert BEFORE_COMMIT in sample.points and BEFORE_DELEGATION not in sample.points, sample.points
+        return [*sample.points, BEFORE_DELEGATION, AFTER_DELEGATION]
 
     def release(self):
         for order in self.orders:
