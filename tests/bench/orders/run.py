@@ -10,7 +10,9 @@ database of its own.  ASSENT_PROPAGATION_KEY also signs the cluster's calls to h
 
 For each line "THREADS SECONDS [LOAD]" on its input, the process places orders for that time, and prints
 {"orders": N, "seconds": S, "p50Ms": X}.  It may add "counts", an object with further totals to be shown for each order, and
-"compilingMs", which prolongs its warm-up.
+"compilingMs", which prolongs its warm-up.  A row is measured only when its orders no longer delegate.
+
+With --seconds 1, a run builds everything and shows that each row works, but its figures mean nothing.
 """
 import argparse
 import collections
@@ -26,15 +28,19 @@ import statistics
 import struct
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parents[1] / "lib"))
+from cpu_time import read_cpu_seconds  # noqa: E402
 from databases import Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
+from lone_requests import compare_lone_requests  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import PATIENCE_S, free_ports, is_listening, until  # noqa: E402
+from ratios import Figures, has_target, print_ratios  # noqa: E402
 
 ROUNDS = 3  # after one that warms up
 # On two cores, a JVM's compilers compete with the load for minutes.  Its warm-up ends when they are nearly idle.
@@ -49,25 +55,27 @@ TABLES = """create table stock (id int primary key, count bigint); insert into s
 
 @dataclasses.dataclass
 class Description:
-    command: list[str]  # rows with the same one share their process, its servers and its database
+    command: list[str]  # rows with the same one share their processes and databases
     load: str = ""  # tells those rows apart
     threads: int = 8
-    # Commands that start first, with the same variables.  Each listens on a PORT of its own; the row has them in SERVER_PORTS.
-    servers: list[list[str]] = dataclasses.field(default_factory=list)
-    is_registered: bool = False  # the cluster knows the database as RESOURCE, and has created its table of guard rows
+    # The commands of the services that it calls.  Each has a PORT and a database of its own; the row has their URLs in SERVICES.
+    services: list[list[str]] = dataclasses.field(default_factory=list)
+    coordinator: list[str] = dataclasses.field(default_factory=list)  # a peer's server, which listens on COORDINATOR_PORT
+    is_registered: bool = False  # the cluster knows each database as RESOURCE, and has created its table of guard rows
 
 
-def read_cpu_seconds(pid: int) -> float:
-    """Of a process and its descendants."""
-    fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
-    children = subprocess.run(["ps", "-o", "pid=", "--ppid", str(pid)], capture_output=True, check=False).stdout.split()
-    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(read_cpu_seconds(int(child)) for child in children)
+@dataclasses.dataclass
+class Application:
+    process: subprocess.Popen[str]
+    pids: dict[str, list[int]]  # of the application with its services, of the database, and of the coordinator
 
 
 class Row:
-    def __init__(self, name: str, description: Description, process: subprocess.Popen[str]) -> None:
-        self.name, self.threads, self.load, self.process = name, description.threads, description.load, process
-        self.orders, self.seconds, self.cpu_seconds = 0.0, 0.0, 0.0
+    def __init__(self, name: str, description: Description, application: Application) -> None:
+        self.name, self.threads, self.load = name, description.threads, description.load
+        self.process, self.pids = application.process, application.pids
+        self.orders, self.seconds = 0.0, 0.0
+        self.cpu_seconds = dict.fromkeys(self.pids, 0.0)
         self.medians_ms: list[float] = []
         self.counts: collections.Counter[str] = collections.Counter()
 
@@ -81,17 +89,23 @@ class Row:
         sys.exit(f"The row {self.name!r} has failed.")
 
     def measure(self, seconds: float) -> None:
-        before = read_cpu_seconds(self.process.pid)
+        before = read_cpu_seconds(self.pids)
         result = self.place_orders(self.threads, seconds * (1 - SINGLE_SHARE))
-        self.cpu_seconds += read_cpu_seconds(self.process.pid) - before
+        for part, after in read_cpu_seconds(self.pids).items():
+            self.cpu_seconds[part] += after - before[part]
         self.orders, self.seconds = self.orders + result["orders"], self.seconds + result["seconds"]
         self.counts.update(result.get("counts", {}))
         self.medians_ms.append(self.place_orders(1, seconds * SINGLE_SHARE)["p50Ms"])
 
+    def compute_figures(self) -> Figures:
+        cpu_ms = {part: 1000 * seconds / self.orders for part, seconds in self.cpu_seconds.items()}
+        return Figures(self.orders / self.seconds, cpu_ms, statistics.median(self.medians_ms))
+
     def format_figures(self) -> str:
-        rate, cpu_ms = self.orders / self.seconds, 1000 * self.cpu_seconds / self.orders
+        figures = self.compute_figures()
+        times = "".join(f"{time_ms:13.2f}" for time_ms in figures.cpu_ms.values())
         counts = "".join(f"  {total / self.orders:.1f} {name}" for name, total in sorted(self.counts.items()))
-        return f"{self.name:48}{self.threads:8}{rate:12,.0f}{cpu_ms:10.2f}{statistics.median(self.medians_ms):10.2f}{counts}"
+        return f"{self.name:48}{self.threads:8}{figures.rate:10,.0f}{figures.p50_ms:8.2f}{times}{counts}"
 
 
 def add_loopback_address() -> None:
@@ -100,34 +114,60 @@ def add_loopback_address() -> None:
         fcntl.ioctl(link, SIOCSIFADDR, struct.pack("16sHH4s16x", b"lo:1", socket.AF_INET, 0, socket.inet_aton(OWN_ADDRESS)))
 
 
-def start_application(stack: contextlib.ExitStack, cluster: Cluster, server: Postgres,
-                      description: Description) -> subprocess.Popen[str]:
-    def spawn(command: list[str], port: int, **options: Any) -> subprocess.Popen[str]:
-        own = {"PORT": str(port), "ASSENT_SERVICE_URL": f"http://127.0.0.1:{port}"}
-        process = stack.enter_context(subprocess.Popen(command, env=os.environ | settings | own, cwd=cluster.folder, text=True,
-                                                       **options))
+def create_database(cluster: Cluster, server: Postgres, name: str, is_registered: bool) -> dict[str, str]:
+    """Returns the variables that describe it."""
+    server.execute(f"create database {name}")
+    server.execute(TABLES, name)
+    if is_registered:
+        cluster.call("PUT", f"/resource/{name}", {**server.resource, "database": name})
+        cluster.call("POST", f"/resource/{name}/test", {})
+    return {"DATABASE_KIND": "postgresql", "DATABASE_PORT": str(server.port), "DATABASE_NAME": name,
+            "DATABASE_USER": server.user, "RESOURCE": name}
+
+
+def start_application(stack: contextlib.ExitStack, cluster: Cluster, server: Postgres, description: Description) -> Application:
+    def spawn(command: list[str], own: dict[str, str], **options: Any) -> subprocess.Popen[str]:
+        process = stack.enter_context(subprocess.Popen(command, env=os.environ | settings | own, text=True,
+                                                       cwd=tempfile.mkdtemp(dir=cluster.folder), **options))
         stack.callback(process.kill)
         return process
 
-    def start_server(command: list[str], port: int) -> None:
-        process = spawn(command, port, stdin=subprocess.DEVNULL)
+    def describe_service(port: int) -> dict[str, str]:
+        return {"PORT": str(port), "ASSENT_SERVICE_URL": f"http://127.0.0.1:{port}",
+                **create_database(cluster, server, f"shop_{port}", description.is_registered)}
+
+    def start_server(command: list[str], port: int, own: dict[str, str]) -> int:
+        process = spawn(command, own, stdin=subprocess.DEVNULL)
         until(lambda: process.poll() is not None or is_listening(port), "a row's server listens", 4 * PATIENCE_S)
         if process.poll() is not None:
             sys.exit(f"A row's server has ended with the status {process.returncode}.")
+        return process.pid
 
-    port, *server_ports = free_ports(1 + len(description.servers))
-    name = f"shop_{port}"
-    server.execute(f"create database {name}")
-    server.execute(TABLES, name)
-    if description.is_registered:
-        cluster.call("PUT", f"/resource/{name}", {**server.resource, "database": name})
-        cluster.call("POST", f"/resource/{name}/test", {})
+    port, coordinator_port, *service_ports = free_ports(2 + len(description.services))
     settings = {"ASSENT_ENDPOINTS": ",".join(node.url for node in cluster.nodes), "ASSENT_PROPAGATION_KEY": KEY,
-                "DATABASE_KIND": "postgresql", "DATABASE_PORT": str(server.port), "DATABASE_NAME": name,
-                "DATABASE_USER": server.user, "RESOURCE": name, "SERVER_PORTS": ",".join(map(str, server_ports))}
-    for command, server_port in zip(description.servers, server_ports):
-        start_server(command, server_port)
-    return spawn(description.command, port, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                "SERVICES": ",".join(f"http://127.0.0.1:{one}" for one in service_ports),
+                "COORDINATOR_PORT": str(coordinator_port)}
+    coordinator = ([start_server(description.coordinator, coordinator_port, {})] if description.coordinator else
+                   [node.process.pid for node in cluster.nodes])
+    services = [start_server(command, one, describe_service(one)) for command, one in zip(description.services, service_ports)]
+    process = spawn(description.command, describe_service(port), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    return Application(process, {"application": [process.pid, *services], "database": [server.process.pid],
+                                 "coordinator": coordinator})
+
+
+def count_delegations(cluster: Cluster) -> float:
+    return sum(float(line.rpartition(" ")[2]) for node in cluster.nodes for line in node.request("GET", "/metrics")[1].split("\n")
+               if line.startswith("assent_http_requests_total") and "/transaction/delegate" in line)
+
+
+def await_announcement(cluster: Cluster, row: Row) -> None:
+    """A service delegates until its probe has succeeded, which a running one has long behind it."""
+    def announces() -> bool:
+        before = count_delegations(cluster)
+        row.place_orders(1, 0.05)
+        return count_delegations(cluster) == before
+
+    until(announces, f"the row {row.name!r} stops delegating")
 
 
 def warm_up(rows: list[Row], seconds: float) -> None:
@@ -138,22 +178,26 @@ def warm_up(rows: list[Row], seconds: float) -> None:
             return
 
 
-def compare_rows(build: Path, language: str, descriptions: dict[str, Description], seconds: float) -> None:
+def compare_rows(build: Path, language: str, descriptions: dict[str, Description], seconds: float) -> dict[str, Figures]:
     with contextlib.ExitStack() as stack:
-        server = stack.enter_context(Postgres(["fsync=on", "max_connections=500"]))
+        server = stack.enter_context(Postgres(["fsync=on", "max_connections=1000"]))
         cluster = Cluster(build, 3, ["--branch-secret", "http://=key"])
         cluster.write_file("key", KEY)
         stack.enter_context(cluster)
-        applications = {tuple(description.command): description for description in descriptions.values()}
-        processes = {command: start_application(stack, cluster, server, each) for command, each in applications.items()}
-        rows = [Row(name, each, processes[tuple(each.command)]) for name, each in descriptions.items()]
-        for process in processes.values():
-            warm_up([row for row in rows if row.process is process], seconds / ROUNDS)
+        distinct = {tuple(description.command): description for description in descriptions.values()}
+        applications = {command: start_application(stack, cluster, server, each) for command, each in distinct.items()}
+        rows = [Row(name, each, applications[tuple(each.command)]) for name, each in descriptions.items()]
+        for row in rows:
+            await_announcement(cluster, row)
+        for application in applications.values():
+            warm_up([row for row in rows if row.process is application.process], seconds / ROUNDS)
         for number in range(ROUNDS):
             for row in rows[::-1 if number % 2 else 1]:
                 row.measure(seconds / ROUNDS)
-        print(f"\n{language:48}{'threads':>8}{'orders/s':>12}{'CPU ms':>10}{'p50 ms':>10}")
+        parts = "".join(f"{part:>13}" for part in rows[0].pids)
+        print(f"\n{language:48}{'threads':>8}{'orders/s':>10}{'p50 ms':>8}{parts}")
         print(*map(Row.format_figures, rows), sep="\n", flush=True)
+    return {row.name: row.compute_figures() for row in rows}
 
 
 def main() -> None:
@@ -163,6 +207,8 @@ def main() -> None:
     parser.add_argument("languages", nargs="*", metavar="language", help=f"some of {', '.join(languages)}; all by default")
     parser.add_argument("--seconds", type=float, default=20, help="for each row; a third more warms it up, or longer in Java")
     parser.add_argument("--only", default="", metavar="PATTERN", help="a regular expression for the names of the rows")
+    parser.add_argument("--targets", action="store_true", help="run only the rows whose ratios have a target")
+    parser.add_argument("--than", type=Path, metavar="BUILD", help="also compare the nodes' cost of a lone request with this one")
     options = parser.parse_args()
     if unknown := set(options.languages) - set(languages):
         parser.error(f"there is no language {min(unknown)}")
@@ -170,11 +216,16 @@ def main() -> None:
                 for language in options.languages or languages}
     isolate_network()
     add_loopback_address()
-    print("The rate and the application's CPU time for each order are with the row's threads, and p50 is with one.")
+    print("The rate and the CPU times, in ms for each order, are with the row's threads, and p50 is with one.\n"
+          "The coordinator is the three nodes, which only idle beside DBOS, or Seata's server.")
+    results = {}
     for language, rows in prepared.items():
-        if chosen := {name: Description(row) if isinstance(row, list) else Description(**row)
-                      for name, row in rows.items() if re.search(options.only, name)}:
-            compare_rows(options.build, language, chosen, options.seconds)
+        if chosen := {name: Description(row) if isinstance(row, list) else Description(**row) for name, row in rows.items()
+                      if re.search(options.only, name) and (has_target(language, name) or not options.targets)}:
+            results[language] = compare_rows(options.build, language, chosen, options.seconds)
+    print_ratios(results)
+    if options.than:
+        compare_lone_requests(options.build, options.than, options.seconds)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
-// Places the orders of the benchmark in the way that its argument names; ../run.py describes the exchange.
+// Places the orders of the benchmark; ../run.py describes the exchange. The arguments are a coordinator and a
+// variation of the order, or a coordinator, "serve" and the number of a called service's step.
 package main
 
 import (
@@ -7,30 +8,40 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"log/slog"
 	"math/rand"
 	"net/http"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/dbos-inc/dbos-transact-golang/dbos"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-
-	"assent"
-	"assent/assentpgx"
 )
 
 const (
-	take    = "update stock set count = count - 1 where id = $1"
-	release = "update stock set count = count + 1 where id = $1"
-	charge  = "update account set balance = balance - 1 where id = $1"
-	refund  = "update account set balance = balance + 1 where id = $1"
-	insert  = "insert into orders (item) values ($1)"
-	items   = 1000
+	insert = "insert into orders (item) values ($1)"
+	items  = 1000
 )
+
+// A change is the statement of a step, which takes an item and an amount, and the column that it may return.
+type change struct{ name, statement, column string }
+
+var changes = []change{
+	{"reserve", "update stock set count = count - $2 where id = $1", "count"},
+	{"pay", "update account set balance = balance - $2 where id = $1", "balance"},
+}
+
+// A coordinator prepares its parts of a program.
+type coordinator interface {
+	// prepareOrder returns the order whose steps run in this process.
+	prepareOrder(hasResults bool) func(item int)
+	// prepareCaller returns the order whose steps run in these services.
+	prepareCaller(urls []string) func(item int)
+	prepareService(c change) http.Handler
+}
 
 var ctx = context.Background()
 
@@ -45,58 +56,38 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func execute(ctx context.Context, tx pgx.Tx, statement string, item int) error {
-	_, err := tx.Exec(ctx, statement, item)
+func execute(ctx context.Context, tx pgx.Tx, statement string, arguments ...any) error {
+	_, err := tx.Exec(ctx, statement, arguments...)
 	return err
 }
 
+func listen(handler http.Handler) {
+	check(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), handler))
+}
+
+// newTransport keeps a connection for each concurrent order.
+func newTransport() *http.Transport { return &http.Transport{MaxIdleConnsPerHost: 32} }
+
+func post(ctx context.Context, client *http.Client, url string, item int, key string) {
+	request := must(http.NewRequestWithContext(ctx, http.MethodPost, fmt.Sprint(url, "/change?item=", item), nil))
+	if key != "" {
+		request.Header.Set("Idempotency-Key", key)
+	}
+	response := must(client.Do(request))
+	if check(response.Body.Close()); response.StatusCode != http.StatusOK {
+		log.Fatal(response.Status)
+	}
+}
+
+func readItem(r *http.Request) int { return must(strconv.Atoi(r.URL.Query().Get("item"))) }
+
 func preparePlain(pool *pgxpool.Pool) func(int) {
 	return func(item int) {
-		for _, statement := range []string{take, charge, insert} {
-			check(pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return execute(ctx, tx, statement, item) }))
+		for _, c := range changes {
+			check(pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return execute(ctx, tx, c.statement, item, 1) }))
 		}
+		check(pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return execute(ctx, tx, insert, item) }))
 	}
-}
-
-func prepareAssent(pool *pgxpool.Pool) func(int) {
-	service := must(assent.NewService(must(assentpgx.New(ctx, pool)), assent.Config{}))
-	declare := func(name, action, compensation string) func(context.Context, int) (struct{}, error) {
-		return assent.Saga(service, name, func(ctx context.Context, tx pgx.Tx, item int) (struct{}, error) {
-			return struct{}{}, execute(ctx, tx, action, item)
-		}, func(ctx context.Context, tx pgx.Tx, call assent.Call[int, struct{}]) error {
-			return execute(ctx, tx, compensation, call.Argument)
-		})
-	}
-	reserve, pay := declare("reserve", take, release), declare("pay", charge, refund)
-	go func() {
-		check(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), service.Handler(http.NotFoundHandler())))
-	}()
-	return func(item int) {
-		check(service.Transaction(ctx, func(ctx context.Context, tx pgx.Tx) error {
-			must(reserve(ctx, item))
-			must(pay(ctx, item))
-			return execute(ctx, tx, insert, item)
-		}))
-	}
-}
-
-// prepareDBOS gives DBOS the application's own pool, with which it records a step in that step's transaction.
-func prepareDBOS(pool *pgxpool.Pool) func(int) {
-	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
-	runtime := must(dbos.NewContext(ctx, dbos.Config{AppName: "shop", SystemDBPool: pool, Logger: logger}))
-	source := must(dbos.NewDataSource(runtime, pool))
-	order := func(workflow dbos.Context, item int) (bool, error) {
-		for _, statement := range []string{take, charge, insert} {
-			must(dbos.RunAsTransaction(workflow, source, func(ctx context.Context, tx dbos.Tx) (bool, error) {
-				_, err := tx.Exec(ctx, statement, item)
-				return true, err
-			}))
-		}
-		return true, nil
-	}
-	dbos.RegisterWorkflow(runtime, order)
-	check(dbos.Launch(runtime))
-	return func(item int) { must(must(dbos.RunWorkflow(runtime, order, item)).GetResult()) }
 }
 
 func measure(order func(int), clients int, seconds float64) map[string]any {
@@ -104,7 +95,7 @@ func measure(order func(int), clients int, seconds float64) map[string]any {
 	durations, start := make([][]time.Duration, clients), time.Now()
 	for client := range clients {
 		group.Go(func() {
-			for time.Since(start).Seconds() < seconds {
+			for len(durations[client]) == 0 || time.Since(start).Seconds() < seconds {
 				begun := time.Now()
 				order(rand.Intn(items))
 				durations[client] = append(durations[client], time.Since(begun))
@@ -117,10 +108,24 @@ func measure(order func(int), clients int, seconds float64) map[string]any {
 	return map[string]any{"orders": len(all), "seconds": elapsed.Seconds(), "p50Ms": all[len(all)/2].Seconds() * 1000}
 }
 
+// prepare does not return in a called service.
+func prepare(pool *pgxpool.Pool, name, variation string) func(int) {
+	if name == "plain" {
+		return preparePlain(pool)
+	}
+	c := map[string]func(*pgxpool.Pool) coordinator{"assent": newAssent, "dbos": newDBOS}[name](pool)
+	switch variation {
+	case "serve":
+		listen(c.prepareService(changes[must(strconv.Atoi(os.Args[3]))]))
+	case "services":
+		return c.prepareCaller(strings.Split(os.Getenv("SERVICES"), ","))
+	}
+	return c.prepareOrder(variation == "results")
+}
+
 func main() {
-	address := os.ExpandEnv("postgres://$DATABASE_USER@127.0.0.1:$DATABASE_PORT/$DATABASE_NAME?pool_max_conns=18")
-	ways := map[string]func(*pgxpool.Pool) func(int){"plain": preparePlain, "assent": prepareAssent, "dbos": prepareDBOS}
-	order := ways[os.Args[1]](must(pgxpool.New(ctx, address)))
+	address := os.ExpandEnv("postgres://$DATABASE_USER@127.0.0.1:$DATABASE_PORT/$DATABASE_NAME?pool_max_conns=34")
+	order := prepare(must(pgxpool.New(ctx, address)), os.Args[1], os.Args[2])
 	for {
 		var clients int
 		var seconds float64

@@ -3,6 +3,7 @@
     shop.py              prints the rows
     shop.py ROW          is one of them
     shop.py --serve WAY  is the service that the rows of TRANSFERS call
+    shop.py --step WAY N is a service with one step of an order
 """
 import asyncio
 import concurrent.futures
@@ -18,13 +19,16 @@ import threading
 import time
 
 ITEMS = 1000
-CONNECTIONS = 10  # of each pool, so that no row opens connections while it is measured
+THREADS_MAX = 32
+CONNECTIONS = THREADS_MAX + 2  # of each pool, so that no row opens connections while it is measured
 GUARD_ROWS = 100_000
 HOT_ITEM = 0
 TRANSFER_THREADS = 4
 RESERVE = "update stock set count = count - :count where id = :item"
 CHARGE = "update account set balance = balance - :count where id = :item"
 INSERT = "insert into orders (item) values (:item)"
+RESULTS = {RESERVE: "count", CHARGE: "balance"}  # the columns that the steps may return
+LOOP = asyncio.new_event_loop()  # of the rows with asyncio
 
 
 class Declined(Exception):
@@ -56,13 +60,17 @@ def serve(app, **options):
     return uvicorn.Server(config)
 
 
-def create_app(steps):
+def serve_in_background(app):
+    threading.Thread(target=serve(app).run, daemon=True).start()
+
+
+def create_app(steps, **options):
     import fastapi
 
     import assent.fastapi
 
     app = fastapi.FastAPI()
-    app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps)
+    app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, **options)
     return app
 
 
@@ -70,6 +78,17 @@ def declare_step(steps, name, sql):
     @steps.saga_step(compensate=lambda session, item: execute(session, sql, item, -1) and None, name=name)
     def change(session, item: int, notes: list[str]):
         execute(session, sql, item)
+
+    return change
+
+
+def declare_step_with_result(steps, name, sql):
+    def undo(session, item: int, result: int):
+        execute(session, sql, item, -1)
+
+    @steps.saga_step(compensate=undo, name=name)
+    def change(session, item: int, notes: list[str]) -> int:
+        return execute(session, f"{sql} returning {RESULTS[sql]}", item).scalar()
 
     return change
 
@@ -84,7 +103,8 @@ def open_plain():
     return place_order
 
 
-def open_dbos():
+def create_dbos_change():
+    """Returns the transaction that runs a statement."""
     from dbos import DBOS, SQLAlchemyDatasource
 
     DBOS(config={"name": "shop", "system_database_url": format_url("psycopg"), "log_level": "ERROR"})
@@ -92,18 +112,100 @@ def open_dbos():
 
     @source.transaction(isolation_level="READ COMMITTED")
     def change(sql, item):
-        execute(source.sql_session(), sql, item)
+        rows = execute(source.sql_session(), sql, item)
+        return rows.scalar() if rows.returns_rows else None
+
+    return change
+
+
+def open_dbos(has_results=False):
+    from dbos import DBOS
+
+    change = create_dbos_change()
+    statements = [f"{sql} returning {column}" if has_results else sql for sql, column in RESULTS.items()]
 
     @DBOS.workflow()
     def place_order(item):
-        for sql in RESERVE, CHARGE, INSERT:
+        for sql in *statements, INSERT:
             change(sql, item)
 
     DBOS.launch()
     return place_order
 
 
-def open_assent(pairs=1, notes=1, guard_rows=0, rolls_back=False, is_remote=False):
+def open_dbos_caller():
+    """The key of a request is the workflow's id, since DBOS repeats a step after a crash."""
+    import httpx
+    from dbos import DBOS
+
+    change, http = create_dbos_change(), httpx.Client(trust_env=False, timeout=60)
+
+    @DBOS.step()
+    def call(url, item):
+        http.post(f"{url}/change?item={item}", headers={"Idempotency-Key": DBOS.workflow_id}).raise_for_status()
+
+    @DBOS.workflow()
+    def place_order(item):
+        for url in os.environ["SERVICES"].split(","):
+            call(url, item)
+        change(INSERT, item)
+
+    DBOS.launch()
+    return place_order
+
+
+def serve_dbos_step(sql):
+    """Each request runs once, as a workflow whose id is its key."""
+    import fastapi
+    from dbos import DBOS, SetWorkflowID
+
+    change, app = create_dbos_change(), fastapi.FastAPI()
+
+    @DBOS.workflow()
+    def run_change(item):
+        change(sql, item)
+
+    @app.post("/change")
+    def handle(item: int, request: fastapi.Request):
+        with SetWorkflowID(request.headers["Idempotency-Key"]):
+            run_change(item)
+
+    DBOS.launch()
+    serve(app).run()
+
+
+def open_assent_caller():
+    import httpx
+
+    import assent
+    import assent.httpx
+
+    def place_order(item):
+        with sessions() as session, client.transaction(decided_by=session):
+            for url in urls:
+                http.post(f"{url}/change?item={item}").raise_for_status()
+            execute(session, INSERT, item)
+
+    client, sessions, urls = assent.Client(), create_sessions(), os.environ["SERVICES"].split(",")
+    http = assent.httpx.intercept(httpx.Client(trust_env=False, timeout=60), urls)
+    serve_in_background(create_app(assent.Steps(sessions)))
+    return place_order
+
+
+def serve_assent_step(sql):
+    import assent
+
+    app = create_app(steps := assent.Steps(create_sessions()))
+    change = declare_step(steps, "change", sql)
+
+    @app.post("/change")
+    def handle(item: int):
+        change(item, [])
+
+    serve(app).run()
+
+
+def open_assent(pairs=1, notes=1, guard_rows=0, rolls_back=False, is_remote=False, declare=declare_step):
     import httpx
     from sqlalchemy import text
 
@@ -120,11 +222,11 @@ def open_assent(pairs=1, notes=1, guard_rows=0, rolls_back=False, is_remote=Fals
                 raise Declined
 
     client, steps, texts = assent.Client(), assent.Steps(sessions := create_sessions()), ["a note of the order"] * notes
-    reserve, charge = declare_step(steps, "reserve", RESERVE), declare_step(steps, "charge", CHARGE)
+    reserve, charge = declare(steps, "reserve", RESERVE), declare(steps, "charge", CHARGE)
     app = create_app(steps)
     app.post("/charge")(lambda item=0: charge(int(item), texts))
     http = assent.httpx.intercept(httpx.Client(base_url=os.environ["ASSENT_SERVICE_URL"], trust_env=False, timeout=60))
-    threading.Thread(target=serve(app).run, daemon=True).start()
+    serve_in_background(app)
     with sessions() as session:
         assent.Guard(key=None).create_table(session)
         session.execute(text("insert into assent_branch (xid, branch, state, token) select 'tx-' || md5(n::text), 'step', 1, 0 "
@@ -165,16 +267,19 @@ def open_asyncio(has_steps):
 
     client, steps = assent.AsyncClient(), assent.Steps(sessions)
     reserve, charge = declare("reserve", RESERVE), declare("charge", CHARGE)
+    asyncio.run_coroutine_threadsafe(serve(create_app(steps, client=client)).serve(), LOOP)
     return place_order
 
 
 def open_django(has_steps):
     import django.conf
+    from django.core.asgi import get_asgi_application
     from django.db import connection, transaction
 
     login = {"HOST": "127.0.0.1", **{name: os.environ[f"DATABASE_{name}"] for name in ("PORT", "NAME", "USER")}}
     django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **login}},
-                                   ASSENT_STEPS=[__name__])
+                                   ASSENT_STEPS=[__name__], MIDDLEWARE=["assent.django.JoinMiddleware"],
+                                   ALLOWED_HOSTS=["127.0.0.1"])
     django.setup()
 
     def run(sql, item, count=1):
@@ -200,6 +305,7 @@ def open_django(has_steps):
             run(INSERT, item)
 
     client, reserve, charge = assent.Client(), declare("reserve", RESERVE), declare("charge", CHARGE)
+    serve_in_background(get_asgi_application())
     return place_order
 
 
@@ -263,20 +369,24 @@ def open_transfer(way):
                 http.post("/charge", json={"item": one}, headers=headers).raise_for_status()
         assert (tx.state.status, tx.state.outcome) == ("COMMITTED", ""), tx.state
 
-    client, url = assent.Client(timeout=90), f"http://127.0.0.1:{os.environ['SERVER_PORTS']}"
+    client, url = assent.Client(timeout=90), os.environ["SERVICES"]
     http = httpx.Client(base_url=url, trust_env=False, timeout=90)
     if way != "by hand":
         assent.httpx.intercept(http)
     return place_order
 
 
-# Their service is a process of its own, so only their rates can be compared.
 TRANSFERS = {"TCC, declared steps": "TCC", "TCC, by hand": "by hand", "hot row, saga step": "saga",
              "hot row, joined XA": "joined"}
+STEP_SERVICES = {"assent": serve_assent_step, "DBOS": serve_dbos_step}
 ROWS = {
     "no coordinator": open_plain,
     "assent": open_assent,
     "DBOS": open_dbos,
+    "assent, steps with results": lambda: open_assent(declare=declare_step_with_result),
+    "DBOS, steps with results": lambda: open_dbos(has_results=True),
+    "assent, steps in two services": open_assent_caller,
+    "DBOS, steps in two services": open_dbos_caller,
     "assent, one step in a request": lambda: open_assent(is_remote=True),
     "assent, a rollback": lambda: open_assent(rolls_back=True),
     "assent, 20 steps": lambda: open_assent(pairs=10),
@@ -311,13 +421,13 @@ async def repeat_async_orders(place_order, end):
 
 def serve_row(place_order):
     """The threads and the event loop last, and so do their connections."""
-    pool, loop = concurrent.futures.ThreadPoolExecutor(CONNECTIONS), asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, daemon=True).start()
+    pool = concurrent.futures.ThreadPoolExecutor(THREADS_MAX)
+    threading.Thread(target=LOOP.run_forever, daemon=True).start()
     for line in sys.stdin:
         threads, start = range(int(line.split()[0])), time.monotonic()
         end = start + float(line.split()[1])
         if inspect.iscoroutinefunction(place_order):
-            runs = [asyncio.run_coroutine_threadsafe(repeat_async_orders(place_order, end), loop) for _ in threads]
+            runs = [asyncio.run_coroutine_threadsafe(repeat_async_orders(place_order, end), LOOP) for _ in threads]
         else:
             runs = [pool.submit(repeat_orders, place_order, end) for _ in threads]
         times = [one for run in runs for one in run.result()]
@@ -330,8 +440,11 @@ def list_rows():
     program = ["env", "-u", "PYTHONDONTWRITEBYTECODE", *settings, sys.executable, __file__]
     rows = {row: {"command": [*program, row]} for row in ROWS}
     for row, way in TRANSFERS.items():
-        rows[row] |= {"threads": TRANSFER_THREADS, "servers": [[*program, "--serve", way]],
+        rows[row] |= {"threads": TRANSFER_THREADS, "services": [[*program, "--serve", way]],
                       "is_registered": way in ("by hand", "joined")}
+    for way in STEP_SERVICES:
+        rows[f"{way}, steps in two services"]["services"] = [[*program, "--step", way, str(step)] for step in range(2)]
+        rows[f"{way}, {THREADS_MAX} at once"] = rows[way] | {"threads": THREADS_MAX}
     return rows
 
 
@@ -340,5 +453,7 @@ if __name__ == "__main__":
         print(json.dumps(list_rows()))
     elif sys.argv[1] == "--serve":
         serve_transfers(sys.argv[2])
+    elif sys.argv[1] == "--step":
+        STEP_SERVICES[sys.argv[2]]((RESERVE, CHARGE)[int(sys.argv[3])])
     else:
         serve_row(ROWS[sys.argv[1]]())

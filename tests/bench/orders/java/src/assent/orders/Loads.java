@@ -42,10 +42,16 @@ final class Loads {
 
     public static void main(String[] args) {
         try {
+            if (args[0].endsWith("-service")) {
+                Services.serve(args[0]);
+                return;
+            }
             Map<String, IntConsumer> loads = switch (args[0]) {
                 case "plain" -> createPlainLoads(describe(Shop.Accounts.class).run());
                 case "assent" -> createAssentLoads(describe(Shop.Steps.class).run());
                 case "seata" -> createSeataLoads();
+                case "assent-caller" -> Services.createAssentLoads();
+                case "seata-caller" -> Services.createSeataLoads();
                 case "requests" -> Transfers.createStepLoads();
                 case "xa" -> Transfers.createXaLoads();
                 case "by-hand" -> Transfers.createHandwrittenLoads();
@@ -93,14 +99,33 @@ final class Loads {
         });
     }
 
-    private static Map<String, IntConsumer> createSeataLoads() {
-        ApplicationContext context = describe(Shop.Tcc.class, Shop.GlobalOrders.class).properties(
+    /** Seata's server tells applications apart by their names. */
+    static ApplicationContext startWithSeata(Class<?>... beans) {
+        ApplicationContext context = describe(beans).properties("seata.application-id=${DATABASE_NAME}",
                 "seata.service.vgroup-mapping.default_tx_group=default", "seata.enable-auto-data-source-proxy=false",
-                "seata.service.grouplist.default=127.0.0.1:${SERVER_PORTS}").run();
+                "seata.service.grouplist.default=127.0.0.1:${COORDINATOR_PORT}").run();
         context.getBean(JdbcTemplate.class).execute(Shop.FENCE_TABLE);
+        return context;
+    }
+
+    private static Map<String, IntConsumer> createSeataLoads() {
+        ApplicationContext context = startWithSeata(Shop.Tcc.class, Shop.TccWithResult.class, Shop.GlobalOrders.class);
+        Shop.Tcc tcc = context.getBean(Shop.Tcc.class);
+        Shop.TccWithResult withResult = context.getBean(Shop.TccWithResult.class);
         Shop.GlobalOrders orders = context.getBean(Shop.GlobalOrders.class);
-        return Map.of("order", thread -> orders.order(thread, thread + OFFSET, true),
-                "rollback", ignoreDecline(thread -> orders.order(thread, thread + OFFSET, false)));
+        IntConsumer transfer = thread -> {
+            tcc.add(thread, -1);
+            tcc.add(thread + OFFSET, 1);
+        };
+        return Map.of("order", thread -> orders.order(() -> transfer.accept(thread)),
+                "results", thread -> orders.order(() -> {
+                    withResult.add(thread, -1);
+                    withResult.add(thread + OFFSET, 1);
+                }),
+                "rollback", ignoreDecline(thread -> orders.order(() -> {
+                    transfer.accept(thread);
+                    throw new Shop.Declined();
+                })));
     }
 
     private static Map<String, IntConsumer> createAssentLoads(ApplicationContext context) {
@@ -112,6 +137,10 @@ final class Loads {
         };
         Map<String, IntConsumer> work = new HashMap<>();
         work.put("order", transfer);
+        work.put("results", thread -> {
+            steps.addAndRead(thread, -1);
+            steps.addAndRead(thread + OFFSET, 1);
+        });
         work.put("remote", thread -> {
             steps.add(thread, -1);
             http.post().uri("/add/{account}/1", thread + OFFSET).retrieve().toBodilessEntity();

@@ -3,6 +3,7 @@ package assent.orders;
 import assent.spring.steps.SagaStep;
 import io.seata.rm.tcc.api.BusinessActionContext;
 import io.seata.rm.tcc.api.BusinessActionContextParameter;
+import io.seata.rm.tcc.api.BusinessActionContextUtil;
 import io.seata.rm.tcc.api.LocalTCC;
 import io.seata.rm.tcc.api.TwoPhaseBusinessAction;
 import io.seata.spring.annotation.GlobalTransactional;
@@ -55,6 +56,15 @@ final class Shop {
             addAmount(sql, account, -amount);
         }
 
+        @SagaStep(compensate = "undoWithResult")
+        public long addAndRead(int account, long amount) {
+            return addAmountAndRead(sql, account, amount);
+        }
+
+        public void undoWithResult(int account, long amount, long result) {
+            addAmount(sql, account, -amount);
+        }
+
         @SagaStep(compensate = "undoItems")
         public void addItems(int account, long amount, List<String> items) {
             addAmount(sql, account, amount);
@@ -90,24 +100,45 @@ final class Shop {
         }
     }
 
+    /** A callback gets the result of a try only if that adds it to the branch's context. */
+    @LocalTCC
+    public static class TccWithResult {
+        private final JdbcTemplate sql;
+
+        TccWithResult(JdbcTemplate sql) {
+            this.sql = sql;
+        }
+
+        @TwoPhaseBusinessAction(name = "addAndRead", commitMethod = "keep", rollbackMethod = "undo", useTCCFence = true)
+        public long add(@BusinessActionContextParameter("account") int account,
+                @BusinessActionContextParameter("amount") long amount) {
+            long balance = addAmountAndRead(sql, account, amount);
+            BusinessActionContextUtil.addContext("result", balance);
+            return balance;
+        }
+
+        public boolean keep(BusinessActionContext context) {
+            return true;
+        }
+
+        public boolean undo(BusinessActionContext context) {
+            addAmount(sql, context.getActionContext("account", Integer.class), -context.getActionContext("amount", Long.class));
+            return true;
+        }
+    }
+
     public static class GlobalOrders {
-        private final Tcc tcc;
         private final JdbcTemplate sql;
         private final TransactionTemplate transaction;
 
-        GlobalOrders(Tcc tcc, JdbcTemplate sql, TransactionTemplate transaction) {
-            this.tcc = tcc;
+        GlobalOrders(JdbcTemplate sql, TransactionTemplate transaction) {
             this.sql = sql;
             this.transaction = transaction;
         }
 
         @GlobalTransactional
-        public void order(int from, int to, boolean commits) {
-            tcc.add(from, -1);
-            tcc.add(to, 1);
-            if (!commits) {
-                throw new Declined();
-            }
+        public void order(Runnable steps) {
+            steps.run();
             transaction.executeWithoutResult(status -> insertOrder(sql));
         }
     }
@@ -124,6 +155,11 @@ final class Shop {
 
     static void addAmount(JdbcTemplate sql, int account, long amount) {
         sql.update("update account set balance = balance + ? where id = ?", amount, account);
+    }
+
+    static long addAmountAndRead(JdbcTemplate sql, int account, long amount) {
+        return sql.queryForObject("update account set balance = balance + ? where id = ? returning balance", Long.class, amount,
+                account);
     }
 
     static void insertOrder(JdbcTemplate sql) {
