@@ -29,6 +29,7 @@ CHARGE = "update account set balance = balance - :count where id = :item"
 INSERT = "insert into orders (item) values (:item)"
 RESULTS = {RESERVE: "count", CHARGE: "balance"}  # the columns that the steps may return
 LOOP = asyncio.new_event_loop()  # of the rows with asyncio
+urlpatterns = []  # Django serves only the library's routes
 
 
 class Declined(Exception):
@@ -279,7 +280,7 @@ def open_django(has_steps):
     login = {"HOST": "127.0.0.1", **{name: os.environ[f"DATABASE_{name}"] for name in ("PORT", "NAME", "USER")}}
     django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **login}},
                                    ASSENT_STEPS=[__name__], MIDDLEWARE=["assent.django.JoinMiddleware"],
-                                   ALLOWED_HOSTS=["127.0.0.1"])
+                                   ALLOWED_HOSTS=["127.0.0.1"], ROOT_URLCONF=__name__)
     django.setup()
 
     def run(sql, item, count=1):
