@@ -184,6 +184,7 @@ add_library(assent_node STATIC
     api/http/openapi_schema.c
     api/http/origin.c
     api/http/outline.c
+    api/http/request_batch.c
     api/http/request_decode.c
     api/http/request_http.c
     api/http/route_find.c

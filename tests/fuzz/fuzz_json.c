@@ -33,9 +33,10 @@ static void encode(struct arguments *a, const struct route *route)
     if (arguments_write(a, &w) == ASSENT_OK) {
         const struct codec_node *list = codec_parse(&arena, codec_written(&w));
         assert(list == NULL || codec_size(list) == a->n); /* NULL: nested too deep for a command */
-        check_tree(list);
+        if (!a->verbatim)
+            check_tree(list);
         json_value(&text, list);
-        assert(text.overflow || list == NULL ||
+        assert(text.overflow || list == NULL || a->verbatim ||
                json_valid((struct assent_bytes){(uint8_t *)text.base, text.size}));
         if (route->kind == ROUTE_COMMAND || route->kind == ROUTE_QUERY) {
             struct command_session none = {.kind = SESSION_NONE};
@@ -69,7 +70,7 @@ static void check_outline(const struct field *fields, struct assent_bytes body)
     char why[ARGUMENT_WHY_MAX], *text = malloc(body.size + 1);
     assert(text != NULL);
     memcpy(text, body.base, body.size);
-    if (outline_body(text, body.size, fields, JSON_REJECT_DUPLICATES, why, sizeof why) == ASSENT_OK)
+    if (outline_body(text, body.size, fields, JSON_REJECT_DUPLICATES, true, why, sizeof why) == ASSENT_OK)
         assert(is_object(text, body.size) == is_object((const char *)body.base, body.size));
     free(text);
 }
@@ -96,6 +97,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .captures = match.capture,
         .captures_n = match.captures,
         .use_body = strcmp(match.route->method, "POST") == 0,
+        .verbatim = route_is_batch(match.route),
     };
     check_outline(route_fields(match.route), source.body);
     struct arguments *a = malloc(sizeof *a);

@@ -49,6 +49,7 @@ def transactions(c, url):
     c.postTransactionBranch(xid="t1", branch="b", **branch)
     c.postTransactionBranchChange(xid="t1", branch="b", payload={"x": 2})
     c.postTransactionStep(xid="t1", branch="s", step="reserve", cancelUrl=url, signingKey="k" * 32)
+    c.postBatch(requests=[{"path": "/transaction/rollback", "body": {"xid": "unknown"}}])
     c.getTransactionXid(xid="t1")
     c.getTransactionXidTree(xid="t1")
     c.postTransactionsWaits(xids=["t1"])

@@ -164,7 +164,7 @@ static int parse_outline(struct arguments *a, struct assent_bytes body)
     if (text == NULL)
         return ASSENT_NOMEM;
     memcpy(text, body.base, body.size);
-    int status = outline_body(text, body.size, a->fields, LOAD_FLAGS, a->why, sizeof a->why);
+    int status = outline_body(text, body.size, a->fields, LOAD_FLAGS, !a->verbatim, a->why, sizeof a->why);
     if (status == ASSENT_OK)
         status = parse_body(a, (struct assent_bytes){(const uint8_t *)text, body.size});
     free(text);
@@ -175,7 +175,8 @@ static int read_body(struct arguments *a, struct assent_bytes body)
 {
     if (body.size == 0)
         return ASSENT_OK;
-    const int parsed = json_is_too_complex(body) ? parse_outline(a, body) : parse_body(a, body);
+    const bool outlines = a->verbatim || json_is_too_complex(body);
+    const int parsed = outlines ? parse_outline(a, body) : parse_body(a, body);
     if (parsed != ASSENT_OK)
         return parsed;
     json_t *document = a->document;
@@ -295,6 +296,7 @@ int arguments_read(struct arguments *a, const struct field *fields, const struct
     a->fields = fields;
     a->n = 0;
     a->stale = false;
+    a->verbatim = source->verbatim;
     a->wait_ms = 0;
     a->decoded_size = 0;
     a->why[0] = 0;
@@ -342,6 +344,10 @@ static const char *format_path(const struct path *path, char out[PATH_BYTES])
 static int write_json(struct arguments *a, struct codec_writer *w, const struct path *path,
                       struct assent_bytes raw)
 {
+    if (a->verbatim) {
+        codec_json(w, raw);
+        return ASSENT_OK;
+    }
     text_reset(&a->compact);
     if (!json_compact(&a->compact, raw) || a->compact.overflow) {
         WHY(a, "field '%s': nested too deep or too large", PATH_TEXT(path));

@@ -13,6 +13,7 @@ struct argument_source {
     const struct route_capture *captures; /* of the path */
     uint32_t captures_n;
     bool use_body; /* arguments are in the body (POST), else in the query string */
+    bool verbatim; /* payloads are parsed later, so they are neither checked nor compacted */
 };
 
 #define ARGUMENTS_MAX 36
@@ -32,6 +33,7 @@ struct arguments {
     uint32_t n;       /* values up to the last one that is present */
     bool stale;       /* the query string said stale=true */
     bool reals;       /* an integer is beyond 64 bits: all were parsed as reals */
+    bool verbatim;    /* as in the source */
     uint64_t wait_ms; /* it said waitMs=; 0: it did not */
     void *document;   /* in `room` */
     struct text compact;

@@ -180,6 +180,7 @@ static void describe_request(struct exchange *ex, const char *method)
         .foreign = origin_refusal(&origin),
         .doors_only = listener->dtm,
         .serves = listener->serves,
+        .address = ex->client,
         .header = find_header,
         .headers = ex,
     };

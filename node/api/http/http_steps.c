@@ -11,9 +11,6 @@
 #include "node/replica/cluster.h"
 #include "node/replica/context.h"
 
-/* RFC 6585, 4; with Retry-After. */
-#define HTTP_TOO_MANY 429
-
 /* ---- what an exchange holds ---- */
 
 static void release_limits(struct exchange *ex)

@@ -39,7 +39,8 @@ static const struct answer_field *find_field(const struct answer *shape, struct 
 
 static void quote_value(struct quoting *quoting, const struct answer_field *field, struct assent_bytes value)
 {
-    if (field == NULL || value.size == 0 || bytes_equal(value, bytes_of("null")))
+    /* The members of a batch have their quotes already. */
+    if (field == NULL || value.size == 0 || value.base[0] == '"' || bytes_equal(value, bytes_of("null")))
         return;
     struct json_cursor cursor = {(const char *)value.base, (const char *)value.base + value.size};
     const enum answer_kind kind = field->kind;

@@ -126,7 +126,8 @@ static void put_parameters(struct text *out, const struct route *route)
         {route->kind == ROUTE_QUERY, REF("parameters", "stale")},
         {wait_takes(route), REF("parameters", "waitMs")},
         {route->kind == ROUTE_COMMAND, REF("parameters", "Idempotency-Key")},
-        {route->kind == ROUTE_COMMAND || route->kind == ROUTE_QUERY || route->kind == ROUTE_STREAM,
+        {route->kind == ROUTE_COMMAND || route->kind == ROUTE_QUERY || route->kind == ROUTE_STREAM ||
+             route_is_batch(route),
          REF("parameters", "X-Assent-Namespace")},
     };
     for (size_t i = 0; i < sizeof common / sizeof common[0]; i++) {

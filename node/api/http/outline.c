@@ -13,6 +13,7 @@
 struct outline {
     char *text;
     size_t flags;
+    bool checks_payloads;
     char *why;
     size_t why_size;
 };
@@ -32,6 +33,13 @@ static const struct field *find_field(const struct field *fields, struct assent_
 
 static int check_payload(const struct outline *o, const struct field *f, struct assent_bytes raw)
 {
+    const uint64_t max = f->max > 0 ? f->max : ASSENT_COMMAND_BYTES_MAX;
+    const size_t bytes = json_take_census(raw).compact_bytes;
+    if (bytes > max) {
+        snprintf(o->why, o->why_size, "field '%s' takes %llu bytes at most", f->name,
+                 (unsigned long long)max);
+        return bytes > ASSENT_COMMAND_BYTES_MAX ? ASSENT_TOO_LARGE : ASSENT_INVALID;
+    }
     json_error_t error;
     errno = 0;
     json_t *tree = json_loadb((const char *)raw.base, raw.size, o->flags, &error);
@@ -50,14 +58,7 @@ static int check_payload(const struct outline *o, const struct field *f, struct 
 
 static int blank_payload(const struct outline *o, const struct field *f, struct assent_bytes raw)
 {
-    const uint64_t max = f->max > 0 ? f->max : ASSENT_COMMAND_BYTES_MAX;
-    const size_t bytes = json_take_census(raw).compact_bytes;
-    if (bytes > max) {
-        snprintf(o->why, o->why_size, "field '%s' takes %llu bytes at most", f->name,
-                 (unsigned long long)max);
-        return bytes > ASSENT_COMMAND_BYTES_MAX ? ASSENT_TOO_LARGE : ASSENT_INVALID;
-    }
-    const int status = check_payload(o, f, raw);
+    const int status = o->checks_payloads ? check_payload(o, f, raw) : ASSENT_OK;
     if (status != ASSENT_OK)
         return status;
     char *at = o->text + ((const char *)raw.base - o->text);
@@ -109,9 +110,9 @@ static int walk_object(const struct outline *o, const struct field *fields, stru
     return status;
 }
 
-int outline_body(char *text, size_t size, const struct field *fields, size_t flags, char *why,
-                 size_t why_size)
+int outline_body(char *text, size_t size, const struct field *fields, size_t flags, bool checks_payloads,
+                 char *why, size_t why_size)
 {
-    const struct outline o = {text, flags, why, why_size};
+    const struct outline o = {text, flags, checks_payloads, why, why_size};
     return walk_object(&o, fields, (struct assent_bytes){(const uint8_t *)text, size});
 }

@@ -9,7 +9,7 @@
 
 /* Turn a copy of a body into its outline; `flags` are jansson's.  NOMEM; or, with a message, MALFORMED for a
  * payload that is not JSON, and INVALID or TOO_LARGE for a field that exceeds its limit. */
-int outline_body(char *text, size_t size, const struct field *fields, size_t flags, char *why,
-                 size_t why_size);
+int outline_body(char *text, size_t size, const struct field *fields, size_t flags, bool checks_payloads,
+                 char *why, size_t why_size);
 
 #endif /* NODE_API_HTTP_OUTLINE_H */

@@ -9,6 +9,7 @@
 #include "common/codec/trace.h"
 #include "common/encoding.h"
 #include "node/api/http/integers.h"
+#include "node/api/http/request_batch.h"
 #include "node/api/http/request_decode.h"
 #include "node/api/http/stream.h"
 #include "node/api/http/wait.h"
@@ -248,12 +249,14 @@ int request_decode(struct request *r, const struct request_input *input)
         snprintf(a->why, sizeof a->why, "header " INTEGERS_HEADER " takes number or string");
         return ASSENT_INVALID;
     }
-    if (r->route->kind == ROUTE_LOCAL || r->route->kind == ROUTE_PLAIN)
+    const bool is_batch = route_is_batch(r->route);
+    if ((r->route->kind == ROUTE_LOCAL && !is_batch) || r->route->kind == ROUTE_PLAIN)
         return capture_number(&match, &r->captured) ? ASSENT_OK : ASSENT_INVALID;
     const struct assent_bytes body = encoding_skip_utf8_mark(input->body); /* RFC 8259, 8.1 */
     route_choose(&match, body);
     r->route = match.route;
-    struct argument_source source = {body, query, match.capture, match.captures, route_has_body(r->route)};
+    struct argument_source source = {
+        body, query, match.capture, match.captures, route_has_body(r->route), is_batch};
     status = arguments_read(a, route_fields(r->route), &source);
     if (status != ASSENT_OK)
         return status;
@@ -270,6 +273,8 @@ int request_decode(struct request *r, const struct request_input *input)
                  "parameter 'waitMs' belongs to commands that begin or decide a transaction");
         return ASSENT_INVALID;
     }
+    if (is_batch)
+        return request_batch_decode(r, input);
     r->stale = a->stale;
     if (r->route->kind == ROUTE_COMMAND)
         trace_default(r, input);

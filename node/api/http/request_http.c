@@ -12,6 +12,7 @@
 #include "common/codec/bytes.h"
 #include "node/api/http/backup_audit.h"
 #include "node/api/http/http_metrics.h"
+#include "node/api/http/request_batch.h"
 #include "node/api/http/request_decode.h"
 #include "node/replica/cluster.h"
 #include "node/replica/context.h"
@@ -38,20 +39,30 @@ void response_error(struct response *response, int code, struct assent_bytes det
     text_cstr(t, retry == ASSENT_RETRY_NEVER ? ",\"retryable\":false}}" : ",\"retryable\":true}}");
 }
 
+void response_begin_data(struct response *response)
+{
+    response->http_status = 200;
+    response->content_type = "application/json";
+    text_reset(&response->body);
+    text_cstr(&response->body, "{\"success\":true,\"data\":");
+}
+
+void response_end_data(struct response *response)
+{
+    text_cstr(&response->body, ",\"timestamp\":");
+    text_int(&response->body, node_now_us() / 1000);
+    text_char(&response->body, '}');
+}
+
 void request_answer(struct request *r, const struct codec_node *data)
 {
     struct text *t = &r->response.body;
-    r->response.http_status = 200;
-    r->response.content_type = "application/json";
-    text_reset(t);
-    text_cstr(t, "{\"success\":true,\"data\":");
+    response_begin_data(&r->response);
     if (data == NULL)
         text_cstr(t, "{}");
     else
         json_value(t, data);
-    text_cstr(t, ",\"timestamp\":");
-    text_int(t, node_now_us() / 1000);
-    text_char(t, '}');
+    response_end_data(&r->response);
     if (t->overflow)
         response_error(&r->response, ASSENT_TOO_LARGE,
                        bytes_of("the response exceeds the size limit; ask for fewer rows"));
@@ -86,6 +97,9 @@ static void request_decoded(struct request *r, int status, const char *why)
 {
     if (status != ASSENT_OK || r->answered) {
         /* the response is an error, or complete */
+    } else if (route_is_batch(r->route)) {
+        request_batch_begin(r);
+        return;
     } else if (r->face == NULL && r->route->kind == ROUTE_LOCAL && r->route->type == SPECIAL_NEW_BACKUP) {
         backup_take_begin(r);
         return;
@@ -147,7 +161,7 @@ static bool request_is_large(const struct request *r, const struct request_input
     struct route_match match;
     return route_find(input->method, path, &match) == ASSENT_OK && route_has_body(match.route) &&
            (match.route->kind == ROUTE_COMMAND || match.route->kind == ROUTE_QUERY ||
-            match.route->kind == ROUTE_LEADER);
+            match.route->kind == ROUTE_LEADER || route_is_batch(match.route));
 }
 
 static void decode(struct worker_job *job)
@@ -231,7 +245,8 @@ bool request_decode_ahead(struct request *r, struct node *node, const struct req
     request_split(r, &path, &query);
     if (input->body.size > REQUEST_LARGE_BYTES || request_door_of(r, input, path) != NULL ||
         route_find(input->method, path, &match) != ASSENT_OK ||
-        (match.route->kind != ROUTE_COMMAND && match.route->kind != ROUTE_QUERY))
+        (match.route->kind != ROUTE_COMMAND && match.route->kind != ROUTE_QUERY &&
+         !route_is_batch(match.route)))
         return false;
     if (decode_with(d, r, input) == ASSENT_OK)
         return true;
@@ -244,6 +259,8 @@ void request_drop_decoded(struct request *r)
     if (r->bytes != r->small)
         free(r->bytes);
     r->bytes = NULL;
+    if (route_is_batch(r->route) && r->door != NULL)
+        request_batch_drop(r);
     free(r->door); /* of wait_begin() */
     r->door = NULL;
 }
@@ -264,5 +281,5 @@ void request_start_decoded(struct request *r, const struct request_input *input,
     r->idle = idle;
     r->started_ms = uv_now(node->loop);
     r->started_us = uv_hrtime() / 1000;
-    request_begin(r);
+    request_decoded(r, ASSENT_OK, "");
 }

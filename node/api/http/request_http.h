@@ -8,7 +8,11 @@
 #include "node/api/http/routes.h"
 #include "node/api/request/request.h"
 
+struct client;
 struct request_door;
+
+/* RFC 6585, 4; with Retry-After. */
+#define HTTP_TOO_MANY 429
 
 /* What a client sent, taken from HTTP.  The structure is borrowed until request_start() returns,
  * what it points to until `done`: a large body is read later, on another thread. */
@@ -25,6 +29,7 @@ struct request_input {
     const char *foreign;    /* why it may change nothing (origin.h); NULL: it may */
     bool doors_only;        /* it came to an address that does not serve the native paths */
     uint8_t serves;         /* what that address serves (serves.h); 0: everything */
+    struct client *address; /* whose limits the members of a batch count for; NULL: nobody's */
     /* Value of a header of the request, NULL: none; `headers` is its first argument.  May
      * be NULL. */
     const char *(*header)(const void *headers, const char *name);
@@ -71,9 +76,9 @@ struct request_decoder {
 void request_init_decoder(struct request_decoder *d);
 void request_close_decoder(struct request_decoder *d);
 
-/* On any thread: decode a small command or query for `r->principal` and the feature level `level`.  It
- * changes nothing outside `r`.  False: that is left to request_start(), as is every refusal.  True: one of
- * the next two functions follows on the loop. */
+/* On any thread: decode a small command, query or batch for `r->principal` and the feature level `level`.
+ * It changes nothing outside `r`.  False: that is left to request_start(), as is every refusal.  True: one
+ * of the next two functions follows on the loop. */
 bool request_decode_ahead(struct request *r, struct node *node, const struct request_input *input,
                           uint32_t level, struct request_decoder *d);
 /* As request_start().  The principal must act like the one that was assumed. */
@@ -84,6 +89,10 @@ void request_drop_decoded(struct request *r);
 /* The answer in the native envelope: fills the response, which is TOO_LARGE when the data do
  * not fit. */
 void request_answer(struct request *r, const struct codec_node *data);
+
+/* The two parts of that envelope, for data that the caller writes between them. */
+void response_begin_data(struct response *response);
+void response_end_data(struct response *response);
 
 /* The error body, for doors that refuse by themselves. */
 void response_error(struct response *response, int code, struct assent_bytes detail);

@@ -1,6 +1,7 @@
 /* What the request of a route takes: its fields, its role and its listener. */
 #include <string.h>
 
+#include "node/api/http/request_batch.h"
 #include "node/api/http/routes.h"
 #include "node/api/http/stream.h"
 #include "node/config/serves.h"
@@ -18,6 +19,8 @@ const struct field *route_fields(const struct route *route)
         return query_schema(route->type)->fields;
     if (route->type == SPECIAL_BACKUP || route->type == SPECIAL_NEW_BACKUP)
         return backup_fields;
+    if (route->type == SPECIAL_BATCH)
+        return request_batch_fields;
     if (route->type == SPECIAL_EVENTS)
         return stream_fields;
     const struct field *fields = leader_call_get_type(route->type)->fields;

@@ -100,6 +100,10 @@ SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status"
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
 SHAPE(step_registered, "StepRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "incarnation"), MAYBE(TEXT, "callerBranch"));
+SHAPE(member_error, "BatchMemberError", TEXT("code"), TEXT("message"), BOOL("retryable"));
+SHAPE(member_response, "BatchMemberResponse", UINT("status"), BOOL("success"), MAYBE(MEMBERS, "data"),
+      MAYBE(INT, "timestamp"), {"error", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &member_error});
+SHAPE(batch, "BatchResponses", LIST("responses", member_response));
 SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS));
 SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       WORD("branchStatus", BRANCHES));
@@ -457,6 +461,8 @@ const struct route routes[] = {
      "Leave the decision to the caller's local transaction."},
     {"POST", "/transaction/conclude", ROUTE_COMMAND, COMMAND_TXN_CONCLUDE, &standing,
      "Report the end of the local transaction that decides."},
+    {"POST", "/batch", ROUTE_LOCAL, SPECIAL_BATCH, &batch,
+     "Send several registrations of steps, conclusions and rollbacks in one request.", FOR(CLIENT)},
     {"POST", "/service/probe", ROUTE_LEADER, SPECIAL_PROBE, &service_probed,
      "Have the leader call a service's URL, and report which service responds."},
     {"GET", "/service/prune-age", ROUTE_LEADER, SPECIAL_PRUNE_AGE, &prune_age,

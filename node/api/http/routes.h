@@ -31,6 +31,7 @@ enum special_local {
     SPECIAL_WHOAMI,
     SPECIAL_WARNINGS,
     SPECIAL_NEW_BACKUP,
+    SPECIAL_BATCH,
 };
 
 struct answer;
@@ -51,6 +52,11 @@ struct route {
 
 extern const struct route routes[];
 extern const uint32_t routes_n;
+
+static inline bool route_is_batch(const struct route *route)
+{
+    return route != NULL && route->kind == ROUTE_LOCAL && route->type == SPECIAL_BATCH;
+}
 
 /* Fields of any route. */
 const struct field *route_fields(const struct route *route);
