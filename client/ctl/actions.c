@@ -21,12 +21,13 @@ static bool append_escaped(char path[PATH_BYTES], const char *literal, const cha
 }
 
 void actions_fetch(const struct ctl *ctl, const char *xid, const char *action, const char *branch,
-                   struct answer *out)
+                   bool overrides, struct answer *out)
 {
     char path[PATH_BYTES] = "";
     if (append_escaped(path, "/api/v1/transaction/", xid) && append_escaped(path, "/actions", "") &&
         (action == NULL || append_escaped(path, "?action=", action)) &&
-        (branch == NULL || append_escaped(path, action != NULL ? "&branch=" : "?branch=", branch)))
+        (branch == NULL || append_escaped(path, action != NULL ? "&branch=" : "?branch=", branch)) &&
+        (!overrides || append_escaped(path, "&override=", "true")))
         api_call(ctl, "GET", path, NULL, false, out);
     else
         *out = (struct answer){.code = EXIT_USAGE, .error = "INVALID", .message = "an argument is too long"};
@@ -70,6 +71,10 @@ void actions_show_preview(const json_t *report, const json_t *preview)
         show_wrapped("  %s: there is nothing to retry now", action);
     else if (!json_is_true(json_object_get(preview, "complete")))
         show_wrapped("  %s%s: not all of its calls are listed", verb, action);
+    else if (status[0] == '\0' && strcmp(action, "back") == 0 &&
+             strcmp(get_text(report, "decidedBy"), "CALLER") == 0)
+        show_wrapped(
+            "  back: rolls back unless the caller has committed; --override does not ask the caller");
     else if (status[0] == '\0')
         show_wrapped("  %s%s: the application's response decides what follows", verb, action);
     else
@@ -90,7 +95,7 @@ enum exit_code actions_find_step(const struct ctl *ctl, const char *xid, const c
     struct answer a;
     size_t found = 0;
     bool is_branch = false;
-    actions_fetch(ctl, xid, "pause", NULL, &a); /* the cheapest preview */
+    actions_fetch(ctl, xid, "pause", NULL, false, &a); /* the cheapest preview */
     const json_t *pending = json_object_get(a.data, "pending");
     for (size_t i = 0; i < json_array_size(pending); i++) {
         const json_t *call = json_array_get(pending, i);

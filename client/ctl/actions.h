@@ -8,9 +8,10 @@
 /* The timeout where the report is only an addition.  A stale read, for example, needs no leader. */
 #define ACTIONS_OPTIONAL_MS 5000u
 
-/* GET /transaction/{xid}/actions.  `action` and `branch` may be NULL.  The caller closes `out`. */
+/* GET /transaction/{xid}/actions.  `action` and `branch` may be NULL; `overrides` needs an action.  The
+ * caller closes `out`. */
 void actions_fetch(const struct ctl *ctl, const char *xid, const char *action, const char *branch,
-                   struct answer *out);
+                   bool overrides, struct answer *out);
 /* Print one member of the report's `actions`, with its calls and its warning. */
 void actions_show_preview(const json_t *report, const json_t *preview);
 /* Print a call of the report after `prefix`.  `xid` is that of the report. */

@@ -98,7 +98,7 @@ static enum exit_code preview_one(const struct ctl *ctl, const struct act *act)
         act->branch != NULL ? actions_find_step(ctl, act->xid, act->branch, branch) : EXIT_DONE;
     if (code != EXIT_DONE)
         return code;
-    actions_fetch(ctl, act->xid, action, branch[0] != '\0' ? branch : act->branch, &a);
+    actions_fetch(ctl, act->xid, action, branch[0] != '\0' ? branch : act->branch, act->override, &a);
     const json_t *preview = json_array_get(json_object_get(a.data, "actions"), 0);
     if (a.code != EXIT_DONE || ctl->json) {
         code = show_answer(ctl, &a, NULL);
@@ -120,7 +120,7 @@ static bool has_nothing_to_retry(const struct ctl *ctl, const char *xid)
     struct ctl impatient = *ctl;
     struct answer a;
     impatient.timeout_ms = MIN(ctl->timeout_ms, ACTIONS_OPTIONAL_MS);
-    actions_fetch(&impatient, xid, "retry", NULL, &a);
+    actions_fetch(&impatient, xid, "retry", NULL, false, &a);
     const json_t *preview = json_array_get(json_object_get(a.data, "actions"), 0);
     const bool has_nothing = json_is_false(json_object_get(preview, "hasEffect"));
     api_close(&a);

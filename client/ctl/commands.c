@@ -95,7 +95,10 @@ const struct ctl_command commands_table[] = {
      .says = "roll back an undecided transaction as an operator; unlike 'txn rollback', audited and checked "
              "against the databases",
      .run = act_main, .options = ACT_OPTIONS, .operands_max = INT_MAX, .query = QUERY_TXN_LIST,
-     .fields = FILTERS, .more = CHECKED ON_ALL ASKS},
+     .fields = FILTERS,
+     .more = "If its caller's commit decides it, the caller is asked, and it rolls back unless the caller "
+             "has committed. --override does not ask, and leaves an unverified "
+             "outcome.\n\n" CHECKED ON_ALL ASKS},
     {"txn", "force", .synopsis = "XID",
      .says = "stop a transaction permanently: it is neither committed nor rolled back", .run = act_main,
      .options = ACT_OPTIONS, .operands_max = INT_MAX, .query = QUERY_TXN_LIST, .fields = FILTERS,

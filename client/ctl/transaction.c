@@ -192,7 +192,7 @@ static json_t *fetch_report(const struct ctl *ctl, struct piece txn)
         return NULL;
     char *xid = piece_text(piece_member(txn, "xid"), &size);
     impatient.timeout_ms = MIN(ctl->timeout_ms, ACTIONS_OPTIONAL_MS);
-    actions_fetch(&impatient, xid, NULL, NULL, &a);
+    actions_fetch(&impatient, xid, NULL, NULL, false, &a);
     json_t *report = a.code == EXIT_DONE ? json_incref(a.data) : NULL;
     if (report == NULL && strcmp(a.error, "TXN_NOT_FOUND") != 0) /* as for a row of an outbox table */
         show_error("cannot ask which actions it allows: %s", a.message);

@@ -46,9 +46,13 @@ struct listing {
 
 static void write_message(struct codec_writer *w, const struct sm_wait *wait, struct assent_bytes target)
 {
-    char text[128 + TARGET_BYTES_MAX + ASSENT_XID_BYTES_MAX];
+    char text[192 + TARGET_BYTES_MAX + ASSENT_XID_BYTES_MAX];
     const bool is_queued = wait->reason == SM_WAIT_ACKNOWLEDGEMENT && target.size > 0;
-    int size = snprintf(text, sizeof text, "%s", is_queued ? "a consumer of" : reasons[wait->reason].before);
+    const bool asks_caller = wait->call != NULL && wait->call->op == SM_OP_QUERY &&
+                             !bytes_equal(wait->call->mode, bytes_of("MESSAGE"));
+    int size = snprintf(text, sizeof text, "%s%s",
+                        asks_caller ? "an instance of its caller to say whether it has committed: " : "",
+                        is_queued ? "a consumer of" : reasons[wait->reason].before);
     if (target.size > 0)
         size += snprintf(text + size, sizeof text - (size_t)size, " %.*s", (int)target.size,
                          (const char *)target.base);

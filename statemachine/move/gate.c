@@ -148,10 +148,13 @@ static bool uses_counter(const struct apply *a)
     return find_counter_table(a->command) != STORE_META;
 }
 
-/* Operators prepare a held namespace, and the search for the branches of the lost cluster goes on. */
+/* Operators prepare a held namespace, and the search for the branches of the lost cluster goes on.  A
+ * conclusion only reports what its caller has done, and the calls that follow from it wait. */
 static bool is_from_client(const struct apply *a)
 {
     const struct need needs = command_schema(a->command->type)->needs;
+    if (a->command->type == COMMAND_TXN_CONCLUDE && a->level >= LEVEL_ANNOUNCED_QUERIES)
+        return false;
     return uses_counter(a) || (needs.role == ROLE_CLIENT && needs.reach == REACH_NAMESPACE &&
                                a->command->type != COMMAND_TXN_RESOLVE);
 }

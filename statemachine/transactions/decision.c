@@ -293,6 +293,8 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                    "it was settled after a restore, and services cannot be asked", bytes_of(""));
     if (a->level >= LEVEL_SKIP_FLAGGED && kind == DECIDES_SKIP && entry == NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
+    if (t->two_phase.concluded && kind == DECIDES_STOP)
+        raise_flag(flag, TXN_OUTCOME_HEURISTIC, "the caller's local transaction has committed", bytes_of(""));
     if (decision_passes_over_row(a, t, d))
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has decided without the caller's row",
                    bytes_of(""));

@@ -295,15 +295,23 @@ void result_show_status(struct apply *a, struct assent_bytes xid, const struct t
     codec_writer_close(&pairs);
 }
 
-uint32_t result_branch_pairs(const struct branch_plan *p)
+/* A declared step usually keeps its result in its guard row, so none is missing here. */
+static bool shows_result(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                         const struct branch_plan *p)
 {
-    return (p->keep_result ? 2u : 0u) + (p->sources.size > 0);
+    return p->keep_result && (!p->is_step || result_exists(store, xid, ordinal));
+}
+
+uint32_t result_branch_pairs(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                             const struct branch_plan *p)
+{
+    return (shows_result(store, xid, ordinal, p) ? 2u : 0u) + (p->sources.size > 0);
 }
 
 void result_show_branch(struct apply *a, struct assent_bytes xid, uint32_t ordinal,
                         const struct branch_plan *p)
 {
-    if (p->keep_result) {
+    if (shows_result(a->txn, xid, ordinal, p)) {
         const struct sm_result r = result_load(a->txn, xid, ordinal);
         codec_pair_cstr(a->out, "resultKind", sm_result_kind_name(r.kind));
         codec_pair_json(a->out, "result", r.value);

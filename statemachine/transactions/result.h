@@ -45,7 +45,8 @@ uint32_t result_load_sources(struct store_txn *store, struct assent_bytes xid, c
 /* The pairs of a transaction's status, and those of one branch; none unless results were asked for. */
 uint32_t result_status_pairs(const struct txn *t);
 void result_show_status(struct apply *a, struct assent_bytes xid, const struct txn *t);
-uint32_t result_branch_pairs(const struct branch_plan *p);
+uint32_t result_branch_pairs(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                             const struct branch_plan *p);
 void result_show_branch(struct apply *a, struct assent_bytes xid, uint32_t ordinal,
                         const struct branch_plan *p);
 

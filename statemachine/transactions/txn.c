@@ -542,8 +542,8 @@ int txn_rollback(struct apply *a)
     MARK_IF(ROLLBACK_TOO_LATE, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED || waits)
         return txn_decided(a, &t);
-    const bool is_proven = delegate_is_open(&t) &&
-                           delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_ROLLBACK_CALLER_BRANCH));
+    const struct assent_bytes row = arg_bytes(a->command, TXN_ROLLBACK_CALLER_BRANCH);
+    const bool is_proven = delegate_is_open(&t) && delegate_names_row(a->txn, xid, &t, row);
     if (t.two_phase.concluded || (delegate_is_querying(&t) && !is_proven && !t.two_phase.wants_rollback))
         return delegate_refuse_decision(a, &t);
     if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
@@ -552,16 +552,20 @@ int txn_rollback(struct apply *a)
     if (PLANTED(ANSWER_BEFORE_SAVE) && stands == TXN_ACTIVE)
         t.status = TXN_ROLLING_BACK;
     else if (stands == TXN_ACTIVE || stands == TXN_RUNNING || stands == TXN_PREPARING) {
+        const struct assent_bytes reason = arg_bytes(a->command, TXN_ROLLBACK_REASON);
         t.asked = true;
         if (arg_bool(a->command, TXN_ROLLBACK_OVER, false))
             seata_over(a, xid, &t);
-        (is_proven ? delegate_decide_rollback : txn_back)(a, xid, &t, arg_bytes(a->command, TXN_ROLLBACK_REASON));
+        if (is_proven)
+            delegate_decide_rollback(a, xid, &t, reason);
+        else
+            txn_back(a, xid, &t, reason);
     }
     return txn_answer(a, xid, &t);
 }
 
 /* The deadline of an active transaction has passed.  A decision clears the timer, so whatever
- * is found undecided here is rolled back, unless a lost cluster may have decided it. */
+ * is found undecided here is rolled back, unless a lost cluster or its caller may have decided it. */
 void txn_timer(struct apply *a, struct assent_bytes id)
 {
     struct txn t;

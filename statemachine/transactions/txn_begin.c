@@ -428,8 +428,9 @@ int txn_branch(struct apply *a)
     if (!there && t.branches == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
     if (t.two_phase.delegated && database_has(&plan))
-        return refuse(a, ASSENT_INVALID,
-                      "the caller's database cannot decide a transaction that has an XA or AT branch of its own");
+        return refuse(
+            a, ASSENT_INVALID,
+            "the caller's database cannot decide a transaction that has an XA or AT branch of its own");
     if (!there && (rv = database_check(a, xid, &t, &plan)) != ASSENT_OK)
         return rv;
     if (!there && (rv = result_check_registered(a, xid, &plan)) != ASSENT_OK)

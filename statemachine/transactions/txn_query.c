@@ -111,8 +111,9 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     assert(there);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     bool saga = t->mode == TXN_MODE_SAGA;
-    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) + result_branch_pairs(&plan) +
-                          plan.is_step + content_count_pairs(&plan));
+    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) +
+                          result_branch_pairs(a->txn, xid, ordinal, &plan) + plan.is_step +
+                          content_count_pairs(&plan));
     codec_pair_text(a->out, "branch", plan.name);
     if (plan.is_step)
         codec_pair_text(a->out, "step", plan.step);

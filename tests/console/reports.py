@@ -120,6 +120,10 @@ def a_caller_that_hangs_is_explained_and_can_be_compensated(w: World) -> None:
             w.text("dialog .warning", "可能已经发生" if chinese else "may have happened")
         close_dialog(w)
         open_action(w, "back")
+        w.text("dialog", "unless the caller has committed")
+        close_dialog(w)
+        open_action(w, "back-unasked")
+        w.text("dialog .warning", "may have happened")
         assert w.read_texts("dialog .calls .url") == [f"{url}/release"]
         apply_dialog(w)
         w.text(".title .badge", "Rolled back")

@@ -50,8 +50,8 @@ add_test(NAME sim_refusals COMMAND assent-sim --from 1000 --seeds 30)
 # In half of these, stores fall behind, and their nodes pause applying.
 add_test(NAME sim_apply_pauses COMMAND assent-sim --from 2000 --seeds 30)
 set_tests_properties(sim_apply_pauses PROPERTIES TIMEOUT 300 LABELS sim)
-# In half of these, a caller's local transaction may decide.
-add_test(NAME sim_delegations COMMAND assent-sim --from 3000 --seeds 30)
+# In half of these, a caller's local transaction may decide, after a delegation or an announcement.
+add_test(NAME sim_delegations COMMAND assent-sim --from 6000 --seeds 30)
 set_tests_properties(sim_delegations PROPERTIES TIMEOUT 300 LABELS sim)
 # In half of these, the steps of sagas may go through a broker.
 add_test(NAME sim_broker_steps COMMAND assent-sim --from 4000 --seeds 40)

@@ -39,6 +39,7 @@ struct asked {
     bool stubborn;                /* what fails is tried for ever */
     uint32_t causes;              /* enum asked_cause */
     bool unasked;                 /* a message without a query: its timeout suspends or sends it */
+    bool is_announced;            /* its caller commits without asking, so it must end as that row does */
     bool commit;                  /* a commit was sent */
     bool forced;                  /* a force was sent */
     bool acted;                   /* any act of an operator was sent: it may wait, and its deadline with it */

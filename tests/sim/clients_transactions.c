@@ -2,7 +2,8 @@
  *
  *   saga      submit; the coordinator does the rest
  *   tcc       begin with its branches, try each at its participant, commit or roll back,
- *             or vanish; from seed DELEGATION_SEEDS on, it may leave the commit to a local transaction
+ *             or vanish; from seed DELEGATION_SEEDS on, it may leave the commit to a local transaction,
+ *             and from ANNOUNCEMENT_SEEDS on without asking, once a step has stored its query
  *   message   prepare with its deliveries, commit the local transaction or not, submit, roll
  *             back or vanish
  *   execute   begin with tries the coordinator calls */
@@ -15,9 +16,20 @@
 #include "common/codec/level.h"
 #include "oracle.h"
 
-#define DELEGATION_SEEDS 3000
+#define DELEGATION_SEEDS   3000
+#define ANNOUNCEMENT_SEEDS 6000
+#define QUERY_KEY          "0123456789abcdef0123456789abcdef"
 
-enum { STEP_BEGIN, STEP_DECIDE, STEP_AGAIN, STEP_CONTRARY, STEP_DELEGATE, STEP_CONCLUDE };
+enum {
+    STEP_BEGIN,
+    STEP_DECIDE,
+    STEP_AGAIN,
+    STEP_CONTRARY,
+    STEP_DELEGATE,
+    STEP_CONCLUDE,
+    STEP_ANNOUNCE,
+    STEP_INTERFERE
+};
 
 /* ---- commands ---- */
 
@@ -163,11 +175,11 @@ static void tcc_decide(struct client *c)
     transaction_decide(c, c->commit ? COMMAND_TXN_COMMIT : COMMAND_TXN_ROLLBACK);
 }
 
-static bool may_delegate(const struct world *w)
+static bool has_feature(const struct world *w, uint64_t first_seed, uint32_t level)
 {
     const uint32_t leader = cluster_leader(w->cluster);
-    return w->knobs.seed >= DELEGATION_SEEDS && leader != 0 && w->nodes[leader].sm != NULL &&
-           sm_level(w->nodes[leader].sm) >= LEVEL_DELEGATION;
+    return w->knobs.seed >= first_seed && leader != 0 && w->nodes[leader].sm != NULL &&
+           sm_level(w->nodes[leader].sm) >= level;
 }
 
 static void delegate_decision(struct client *c)
@@ -178,7 +190,7 @@ static void delegate_decision(struct client *c)
     codec_cstr(w, c->xid);
     codec_cstr(w, SM_WHOLE);
     transaction_url(c, 0, "caller");
-    codec_cstr(w, "0123456789abcdef0123456789abcdef");
+    codec_cstr(w, QUERY_KEY);
     codec_nil(w);
     codec_uint(w, client_random(c, 3000));
     client_send(c);
@@ -201,13 +213,55 @@ static void commit_locally(struct client *c)
     client_send(c);
 }
 
+/* A pause may outlast the timeout. */
+static void commit_later(struct client *c)
+{
+    client_later(c, client_random(c, 8) == 0 ? c->asked->timeout_ms * 1000 : client_delay_us(c),
+                 commit_locally);
+}
+
+static void announce_query(struct client *c)
+{
+    struct codec_writer *w = &c->command;
+    c->step = STEP_ANNOUNCE;
+    client_head(c, COMMAND_TXN_STEP, TXN_STEP_QUERY_PAYLOAD + 1);
+    codec_cstr(w, c->xid);
+    codec_cstr(w, "claim");
+    transaction_nils(c, TXN_STEP_CALLER_BRANCH - TXN_STEP_INCARNATION);
+    codec_cstr(w, SM_WHOLE);
+    transaction_url(c, 0, "caller");
+    codec_cstr(w, QUERY_KEY);
+    codec_json(w, client_text("{}"));
+    client_send(c);
+}
+
+/* The caller's own rollback is proof.  It does not notice that of somebody else, and commits. */
+static void end_announced(struct client *c)
+{
+    if (!c->commit) {
+        c->step = STEP_DECIDE;
+        c->asked->causes |= CAUSE_CLIENT;
+        client_head(c, COMMAND_TXN_ROLLBACK, TXN_ROLLBACK_CALLER_BRANCH + 1);
+        codec_cstr(&c->command, c->xid);
+        transaction_nils(c, TXN_ROLLBACK_CALLER_BRANCH - TXN_ROLLBACK_REASON);
+        codec_cstr(&c->command, SM_WHOLE);
+        client_send(c);
+    } else if (client_random(c, 3) == 0) {
+        c->step = STEP_INTERFERE;
+        transaction_decide(c, COMMAND_TXN_ROLLBACK);
+    } else if (client_random(c, 4) == 0) {
+        delegate_decision(c);
+    } else {
+        commit_later(c);
+    }
+}
+
 static void take_delegation(struct client *c, const struct result *r)
 {
     if (transaction_decided(c, r))
         client_later(c, 200000, delegate_decision);
-    else if (r->code == ASSENT_OK && client_random(c, 8) != 0) /* a pause may outlast the timeout */
-        client_later(c, client_random(c, 8) == 0 ? c->asked->timeout_ms * 1000 : client_delay_us(c),
-                     commit_locally);
+    else if (r->code == ASSENT_OK && client_random(c, 8) != 0)
+        commit_later(c);
     else
         client_done(c);
 }
@@ -224,7 +278,10 @@ static void tcc_try(struct client *c)
         client_later(c, client_delay_us(c), tcc_try);
     else if (client_random(c, 12) == 0) /* it dies here: the time limit decides */
         client_done(c);
-    else if (c->commit && may_delegate(c->world) && client_random(c, 2) == 0)
+    else if (c->asked->is_announced)
+        end_announced(c);
+    else if (c->commit && has_feature(c->world, DELEGATION_SEEDS, LEVEL_DELEGATION) &&
+             client_random(c, 2) == 0)
         delegate_decision(c);
     else
         tcc_decide(c);
@@ -250,12 +307,31 @@ static void tcc_judge_once_more(struct client *c, const struct result *r)
     client_done(c);
 }
 
+static void take_announcement(struct client *c, const struct result *r)
+{
+    char row[8];
+    if (r->code != ASSENT_OK) {
+        (void)transaction_decided(c, r);
+        client_done(c);
+        return;
+    }
+    if (strcmp(client_word(r, "callerBranch", row, sizeof row), SM_WHOLE) != 0)
+        cluster_fail(c->world->cluster, "the query of %s was not stored", c->xid);
+    c->asked->is_announced = true;
+    client_later(c, client_delay_us(c), tcc_try);
+}
+
 static void tcc_answered(struct client *c, const struct result *r)
 {
     if (c->step == STEP_AGAIN || c->step == STEP_CONTRARY) {
         tcc_judge_once_more(c, r);
     } else if (c->step == STEP_DELEGATE) {
         take_delegation(c, r);
+    } else if (c->step == STEP_ANNOUNCE) {
+        take_announcement(c, r);
+    } else if (c->step == STEP_INTERFERE) {
+        (void)transaction_decided(c, r);
+        client_later(c, client_random(c, 20000), commit_locally); /* races with the query */
     } else if (c->step == STEP_CONCLUDE) {
         transaction_begun(c, r); /* it cannot be refused either */
         client_done(c);
@@ -263,8 +339,10 @@ static void tcc_answered(struct client *c, const struct result *r)
         transaction_told(c, r);
         client_later(c, 1 + client_random(c, 500000), tcc_once_more);
     } else if (c->step == STEP_BEGIN) {
+        const bool announces =
+            has_feature(c->world, ANNOUNCEMENT_SEEDS, LEVEL_ANNOUNCED_QUERIES) && client_random(c, 3) != 0;
         transaction_begun(c, r);
-        client_later(c, client_delay_us(c), tcc_try);
+        client_later(c, client_delay_us(c), announces ? announce_query : tcc_try);
     } else if (transaction_decided(c, r)) {
         client_later(c, 200000, tcc_decide);
     } else {

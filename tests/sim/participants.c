@@ -584,7 +584,7 @@ static const char *judge_row(struct world *w, const struct row *r)
         return NULL; /* unfinished, never begun, or an operator took it upon himself */
     bool committed = strcmp(ended, "COMMITTED") == 0;
     if (r->sender) {
-        bool acted = r->asked != NULL && (r->asked->causes & CAUSE_OPERATOR) != 0;
+        bool acted = r->asked != NULL && (r->asked->causes & CAUSE_OPERATOR) != 0 && !r->asked->is_announced;
         bool sent =
             committed && r->asked != NULL && r->asked->unasked && w->knobs.seed % 2 == 0; /* level 1 */
         if (committed == r->local || (!committed && acted) || sent) /* an operator knows better */

@@ -231,8 +231,10 @@ static int submit_txn(struct restore_world *w, uint32_t txn, const char *head)
     case KIND_WORKFLOW:
         return world_run_command(w, COMMAND_WORKFLOW_PREPARE, "'xid':'t%u','name':'trip'", txn);
     default:
-        if (w->txns[txn].kind == KIND_DELEGATED)
+        if (w->txns[txn].kind == KIND_DELEGATED) {
             w->txns[txn].caller = add_part(w, txn);
+            w->txns[txn].announces = sm_level(w->h.sm) >= LEVEL_ANNOUNCED_QUERIES && world_draw(w, 4) != 0;
+        }
         return world_run_command(w, COMMAND_TXN_BEGIN, "%s,'mode':'%s'", head,
                                  w->txns[txn].kind == KIND_XA   ? "XA"
                                  : w->txns[txn].kind == KIND_AT ? "AT"
@@ -257,38 +259,73 @@ void world_begin_txn(struct restore_world *w)
         w->part_count = part_count;
 }
 
+static int register_step(struct restore_world *w, uint32_t txn, struct app_txn *owner)
+{
+    char query[160] = "";
+    if (owner->announces)
+        (void)snprintf(query, sizeof query,
+                       ",'callerBranch':'p%u','queryUrl':'http://p/q','queryPayload':{},"
+                       "'querySigningKey':'%032d'",
+                       owner->caller, 0);
+    const int code =
+        world_run_command(w, COMMAND_TXN_STEP,
+                          "'xid':'t%u','branch':'p%u','step':'s','cancelUrl':'http://p/x'," SIGNING_KEY "%s",
+                          txn, w->part_count, query);
+    owner->is_announced |= code == ASSENT_OK && !world_has_text(w, "callerBranch", "");
+    return code;
+}
+
 /* A declared step belongs to the outermost transaction.  It has its effect at once, as in a saga. */
 static void add_branch(struct restore_world *w, uint32_t txn)
 {
-    const bool is_step = world_draw(w, 3) == 0;
-    const int code =
-        is_step
-            ? world_run_command(w, COMMAND_TXN_STEP,
-                                "'xid':'t%u','branch':'p%u','step':'s','cancelUrl':'http://p/x'," SIGNING_KEY,
-                                txn, w->part_count)
-            : world_run_command(w, COMMAND_TXN_BRANCH, "'xid':'t%u','branch':'p%u'," SECOND_PHASE, txn,
-                                w->part_count);
+    uint32_t top = txn;
+    while (w->txns[top].parent != NO_PARENT)
+        top = w->txns[top].parent;
+    const bool is_step = world_draw(w, 3) == 0 || (w->txns[top].announces && world_draw(w, 2) == 0);
+    const int code = is_step
+                         ? register_step(w, txn, &w->txns[top])
+                         : world_run_command(w, COMMAND_TXN_BRANCH,
+                                             "'xid':'t%u','branch':'p%u'," SECOND_PHASE, txn, w->part_count);
     if (code != ASSENT_OK)
         return;
-    uint32_t owner = txn;
-    while (is_step && w->txns[owner].parent != NO_PARENT)
-        owner = w->txns[owner].parent;
-    struct part *p = &w->parts[add_part(w, owner)];
+    struct part *p = &w->parts[add_part(w, is_step ? top : txn)];
     p->is_step = is_step;
     w->txns[txn].has_failed |= !do_work(w, p, !is_step, true);
 }
 
-static void delegate_decision(struct restore_world *w, uint32_t txn)
+static void commit_locally(struct restore_world *w, uint32_t txn)
 {
     const uint32_t caller = w->txns[txn].caller;
-    if (world_run_command(w, COMMAND_TXN_DELEGATE,
-                          "'xid':'t%u','branch':'p%u','queryUrl':'http://p/q'," SIGNING_KEY, txn,
-                          caller) != ASSENT_OK)
-        return;
     const bool has_committed = do_work(w, &w->parts[caller], false, true);
     if (world_draw(w, 2) == 0)
         (void)world_run_command(w, COMMAND_TXN_CONCLUDE, "'xid':'t%u','branch':'p%u','committed':%s", txn,
                                 caller, has_committed ? "true" : "false");
+}
+
+static void delegate_decision(struct restore_world *w, uint32_t txn)
+{
+    if (world_run_command(w, COMMAND_TXN_DELEGATE,
+                          "'xid':'t%u','branch':'p%u','queryUrl':'http://p/q'," SIGNING_KEY, txn,
+                          w->txns[txn].caller) == ASSENT_OK)
+        commit_locally(w, txn);
+}
+
+/* The caller neither asks for the status, nor learns of others' rollbacks or of nested transactions. */
+static void run_announced(struct restore_world *w, uint32_t txn, bool may_continue)
+{
+    const struct app_txn *t = &w->txns[txn];
+    if (w->parts[t->caller].row != ROW_NONE)
+        return;
+    if (may_continue && world_draw(w, 2) == 0) {
+        add_branch(w, txn);
+    } else if (world_draw(w, 6) == 0) {
+        (void)world_run_command(w, COMMAND_TXN_ROLLBACK, "'xid':'t%u'", txn);
+    } else if (t->has_failed || world_draw(w, 6) == 0) {
+        w->parts[t->caller].row = ROW_UNDONE;
+        (void)world_run_command(w, COMMAND_TXN_ROLLBACK, "'xid':'t%u','callerBranch':'p%u'", txn, t->caller);
+    } else {
+        commit_locally(w, txn);
+    }
 }
 
 /* A run knows only the steps that the cluster has recorded, and undoes those when it fails. */
@@ -315,6 +352,10 @@ void world_run_application(struct restore_world *w, uint32_t txn)
 {
     const struct app_txn *t = &w->txns[txn];
     const bool may_continue = w->part_count < WORLD_PARTS_MAX && world_draw(w, 3) != 0;
+    if (t->is_announced) {
+        run_announced(w, txn, may_continue);
+        return;
+    }
     if (!world_read_txn(w, txn) || !world_has_text(w, "status", "ACTIVE"))
         return;
     if (t->kind == KIND_WORKFLOW) {

@@ -54,8 +54,10 @@ struct archived_txn {
 struct app_txn {
     enum kind kind;
     uint32_t parent;
-    uint32_t caller; /* the part that is the local transaction of a caller or sender */
-    bool has_failed; /* the application has seen a refusal */
+    uint32_t caller;   /* the part that is the local transaction of a caller or sender */
+    bool has_failed;   /* the application has seen a refusal */
+    bool announces;    /* its steps carry the caller's query */
+    bool is_announced; /* one of them has confirmed that */
     struct outbox_row row;
     struct archived_txn archived;
 };

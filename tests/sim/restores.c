@@ -1,5 +1,6 @@
 /* assent-sim-restores: a backup at any point, further work and operators' actions, then a restore.
  * Afterwards every transaction whose participants contradict its status must have an outcome.
+ * One that has stored its caller's query must end as that caller's row, before and after the restore.
  * The cluster must also keep its database, its outbox rows and the archive's outcomes, whatever its clock
  * shows.
  *
@@ -37,6 +38,7 @@ enum fault {
     FAULT_TOKEN,
     FAULT_REFUSED,
     FAULT_REPLAYED,
+    FAULT_CALLER,
     FAULT_NR
 };
 static const char *const fault_texts[FAULT_NR] = {
@@ -46,7 +48,8 @@ static const char *const fault_texts[FAULT_NR] = {
     [FAULT_DISOWNED] = "the cluster disowns its database",
     [FAULT_TOKEN] = "tokens decrease",
     [FAULT_REFUSED] = "a new xid is refused",
-    [FAULT_REPLAYED] = "an xid of the lost cluster begins again"};
+    [FAULT_REPLAYED] = "an xid of the lost cluster begins again",
+    [FAULT_CALLER] = "a transaction with a query has not ended as its caller's row"};
 
 struct totals {
     uint64_t ended, archived, unknowable;
@@ -221,6 +224,17 @@ static void count_contradiction(const struct restore_world *w, uint32_t txn, uin
     counts[FEATURE_STEPS] += has_steps;
 }
 
+/* The operators here never decide without the row, so not even an outcome excuses a difference. */
+static void check_callers(struct restore_world *w, struct run *run)
+{
+    for (uint32_t txn = 0; txn < w->txn_count; txn++) {
+        const struct app_txn *t = &w->txns[txn];
+        if (t->announces && world_read_txn(w, txn) && has_ended(w) && !world_has_text(w, "queryUrl", "") &&
+            world_has_text(w, "status", "COMMITTED") != (w->parts[t->caller].row == ROW_DONE))
+            report_fault(run, FAULT_CALLER);
+    }
+}
+
 static void check_invariant(struct restore_world *w, struct run *run)
 {
     struct totals *totals = run->totals;
@@ -290,10 +304,12 @@ static void run_seed(uint64_t seed, unsigned level, bool is_traced, struct total
     if (is_traced)
         puts("the backup is taken");
     run_events(&w, world_draw(&w, EVENTS_MAX));
+    check_callers(&w, &run);
     record_loss(&w, &run);
     restore_backup(&w, &run);
     finish_txns(&w, &run);
     check_invariant(&w, &run);
+    check_callers(&w, &run);
     check_surroundings(&w, &run);
     sm_harness_close(&w.h);
 }

@@ -249,6 +249,10 @@ static void only_one_cluster_serves(void **state)
 {
     (void)state;
     OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'open'}"));
+    OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'order'}"));
+    OK(run(&a, COMMAND_TXN_STEP,
+           "{'xid':'order','branch':'b','callerBranch':'row','queryUrl':'http://x/q','queryPayload':{},"
+           "'querySigningKey':'0123456789abcdef0123456789abcdef'}"));
     begin_move(&a, "");
     assert_int_equal(submit_saga(&b, "early"), ASSENT_NAMESPACE_CLOSED);
     assert_true(copy_page(&a));
@@ -259,6 +263,8 @@ static void only_one_cluster_serves(void **state)
     OK(take_step(&a, "close", ",'closeMs':1000"));
     assert_int_equal(run_keyed(&a, "key", COMMAND_SAGA_SUBMIT, "{" SAGA "}"), ASSENT_NAMESPACE_CLOSED);
     OK(run(&a, COMMAND_SAGA_SUBMIT, "{'xid':'nested','parent':'open'," SAGA "}"));
+    OK(run(&a, COMMAND_TXN_CONCLUDE, "{'xid':'order','branch':'row','committed':true}"));
+    assert_string_equal(sm_text(&a, "status"), "COMMITTED");
     OK(take_step(&a, "seal", ""));
     assert_string_equal(sm_text(&a, "status"), "CLOSED");
     advance_both(1000); /* nobody has come back */

@@ -551,6 +551,7 @@ static const struct field query_txn_actions_fields[] = {
     [QUERY_TXN_ACTIONS_XID] = XID("xid", REQ),
     [QUERY_TXN_ACTIONS_ACTION] = WORD("action", 0, WORDS_ACTION),
     [QUERY_TXN_ACTIONS_BRANCH] = NAME("branch", 0),
+    [QUERY_TXN_ACTIONS_OVERRIDE] = BOOL("override", SINCE(LEVEL_ANNOUNCED_QUERIES)),
     END,
 };
 static const struct field query_txn_actions_many_fields[] = {

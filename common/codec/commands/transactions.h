@@ -481,7 +481,12 @@ enum {
 };
 static_assert(TXN_ACT_MANY_FILTER + QUERY_TXN_LIST_NR == TXN_ACT_MANY_DECISION,
               "stored positions never move");
-enum { QUERY_TXN_ACTIONS_XID, QUERY_TXN_ACTIONS_ACTION, QUERY_TXN_ACTIONS_BRANCH };
+enum {
+    QUERY_TXN_ACTIONS_XID,
+    QUERY_TXN_ACTIONS_ACTION,
+    QUERY_TXN_ACTIONS_BRANCH,
+    QUERY_TXN_ACTIONS_OVERRIDE
+};
 enum { QUERY_TXN_ACTIONS_MANY_XIDS };
 #define WORDS_ACTION "commit rollback continue reviewed retry resume pause back force correct skip"
 enum { QUERY_TXN_COUNTS_ALL };

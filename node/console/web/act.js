@@ -12,6 +12,17 @@ import { drawWaits } from "./waits.js";
 export const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
 const HARMLESS = new Set(["retry", "resume", "pause", "reviewed"]);
 
+/**
+ * The key of an action's texts.
+ * @param {any} tx with its `report`
+ * @param {string} action
+ * @param {true} [unasked]
+ */
+function nameAction(tx, action, unasked) {
+    if (action !== "back" || tx.report.decidedBy !== "CALLER") return `act.${action}`;
+    return unasked ? "act.back.unasked" : "act.back.caller";
+}
+
 /** Who and why, for the record.  A cluster with logins records the user's identity. */
 export function record() {
     const me = who(),
@@ -98,7 +109,7 @@ function drawPreview(tx, preview) {
 /**
  * The server's current preview.  Without one, the user has been told why, and the page is loaded again.
  * @param {any} tx
- * @param {{action: string, branch?: string}} only
+ * @param {{action: string, branch?: string, override?: true}} only
  * @param {() => void} done
  */
 async function readPreview(tx, only, done) {
@@ -118,11 +129,12 @@ async function readPreview(tx, only, done) {
  * @param {string} action
  * @param {any} call of `pending`, for `skip`; else null
  * @param {() => void} done
+ * @param {true} [unasked] of `back`: without asking the caller
  */
-async function confirmAction(tx, action, call, done) {
-    const preview = await readPreview(tx, { action, branch: call?.branch }, done);
+async function confirmAction(tx, action, call, done, unasked) {
+    const preview = await readPreview(tx, { action, branch: call?.branch, override: unasked }, done);
     if (preview === null) return;
-    const name = call && isOfWhole(call) ? "act.skip.query" : `act.${action}`,
+    const name = call && isOfWhole(call) ? "act.skip.query" : nameAction(tx, action, unasked),
         decision = DECISIONS.includes(action) ? action : undefined;
     const subject = call && !isOfWhole(call) ? nameBranch(tx, call.branch) : tx.businessKey || tx.xid;
     const override = new Override();
@@ -138,7 +150,8 @@ async function confirmAction(tx, action, call, done) {
         blocked: !preview.hasEffect,
         act: async (fields) => {
             session.name = fields.by;
-            await override.send(tx.xid, decision ? "settle" : action, { ...fields, decision, branch: call?.branch });
+            const request = { ...fields, decision, branch: call?.branch, override: unasked };
+            await override.send(tx.xid, decision ? "settle" : action, request);
             done();
             return t("act.done", { act: t(name) });
         },
@@ -214,22 +227,36 @@ export const drawCallButtons = (tx, call, done) =>
     );
 
 /**
- * A button for each action on the whole transaction.
+ * @param {any} tx with its `report` and its `waits`
+ * @param {any} preview
+ * @param {() => void} done
+ * @param {true} [unasked]
+ */
+function drawButton(tx, { action, hasEffect }, done, unasked) {
+    const isLikely = action === "retry" && hasEffect && (tx.status === "SUSPENDED" || tx.failures > 0);
+    const name = nameAction(tx, action, unasked);
+    return h(
+        "button",
+        {
+            class: isLikely ? "main-act" : action === "force" || unasked ? "danger" : "",
+            "data-key": unasked ? "back-unasked" : action,
+            title: t(`${name}.what`),
+            onclick: () => confirmAction(tx, action, null, done, unasked),
+            ...permit("operator"),
+        },
+        t(name),
+    );
+}
+
+/**
+ * A button for each action on the whole transaction.  One that waits for its caller's response can also be
+ * rolled back without it.
  * @param {any} tx with its `report` and its `waits`
  * @param {() => void} done
  */
 export const drawButtons = (tx, done) =>
-    (tx.report?.actions ?? []).map((/** @type {any} */ { action, hasEffect }) => {
-        const isLikely = action === "retry" && hasEffect && (tx.status === "SUSPENDED" || tx.failures > 0);
-        return h(
-            "button",
-            {
-                class: isLikely ? "main-act" : action === "force" ? "danger" : "",
-                "data-key": action,
-                title: t(`act.${action}.what`),
-                onclick: () => confirmAction(tx, action, null, done),
-                ...permit("operator"),
-            },
-            t(`act.${action}`),
-        );
+    (tx.report?.actions ?? []).flatMap((/** @type {any} */ preview) => {
+        const button = drawButton(tx, preview, done);
+        const awaitsCaller = tx.report.decidedBy === "CALLER" && tx.status === "PREPARING";
+        return preview.action === "back" && awaitsCaller ? [button, drawButton(tx, preview, done, true)] : [button];
     });

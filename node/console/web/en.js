@@ -224,6 +224,10 @@ export const en = {
     "act.pause.what": "Suspends all calls and the timeout until the transaction is resumed.",
     "act.back": "Roll back",
     "act.back.what": "Cancels or compensates the work done so far.",
+    "act.back.caller": "Roll back",
+    "act.back.caller.what": "Asks the caller, and cancels or compensates the work unless the caller has committed.",
+    "act.back.unasked": "Roll back without asking",
+    "act.back.unasked.what": "Cancels or compensates the work, although the caller may have committed.",
     "act.force": "Force stop",
     "act.force.what":
         "Stops permanently, without further calls or a rollback. You must clean up what participants still hold.",
@@ -880,6 +884,7 @@ export const en = {
     "cause.SENDER_ROLLED_BACK": "The sender's local transaction has not committed",
     "cause.CALLER_ROLLED_BACK": "The caller's local transaction has not committed",
     "cause.PARENT_ROLLED_BACK": "Its parent has rolled back",
+    "cause.PARENT_COMMITTED": "Its parent has committed without its vote",
     "cause.CHILD_ROLLED_BACK": "The nested transaction {xid} ran steps and rolled back",
     "cause.AWAITED_LOST": "The transaction that it waits for is unknown or was stopped",
     "cause.AWAITED_ROLLED_BACK": "The transaction that it waited for has rolled back",
@@ -891,6 +896,8 @@ export const en = {
     "cause.UNKNOWN_HOST": "The host name could not be resolved",
     "cause.WITHOUT_CALLER": "The caller's commit may have happened, and this decision does not ask for it",
     "cause.CALLER_COMMITTED": "The caller's local transaction has committed",
+    "cause.COMMITTED_WITHOUT_CHILD":
+        "The caller has committed, but the nested transaction {xid} ran steps and rolled back",
     "cause.ROW_PRUNABLE": "The caller's database lacks its row, but that may have been pruned",
     "cause.SKIPPED": "Nothing proves that the work of the skipped {branch} was done",
     "cause.CORRECTED": "The call may have done its work before the correction",

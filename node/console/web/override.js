@@ -48,7 +48,7 @@ export class Override {
         try {
             await send("POST", `/transaction/${encodeURIComponent(xid)}/${act}`, {
                 ...fields,
-                override: this.value,
+                override: fields.override ?? this.value,
             });
         } catch (error) {
             const evidence = error instanceof Refusal ? findEvidence(error.message) : null;

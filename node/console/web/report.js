@@ -14,7 +14,7 @@ export const isEnded = (/** @type {string} */ status) => ENDED.has(status);
 
 /**
  * @param {string} xid
- * @param {{action?: string, branch?: string}} [only]
+ * @param {{action?: string, branch?: string, override?: true}} [only]
  */
 export const readReport = (xid, only = {}) => get(`/transaction/${encodeURIComponent(xid)}/actions`, only);
 

@@ -72,7 +72,7 @@ static bool find_whole_call(const struct txn *t, struct pending *call)
                              .is_failing = t->failures > 0,
                              .error = t->error};
     return txn_has_whole_call(t) && !txn_ended(t->status) &&
-           (txn_stands(t) == TXN_ACTIVE || delegate_is_open(t));
+           (t->two_phase.delegated ? delegate_is_querying(t) : txn_stands(t) == TXN_ACTIVE);
 }
 
 /* An error stays with its branch after the call has succeeded, and when the next operation begins. */
@@ -205,9 +205,9 @@ static void write_actions(struct subject *s)
 static const char *name_decider(const struct txn *t)
 {
     struct pending call;
-    if (!find_whole_call(t, &call) || call.op != SM_OP_QUERY)
-        return "";
-    return delegate_is_open(t) ? "CALLER" : "SENDER";
+    if (delegate_is_open(t))
+        return t->status == TXN_STOPPED || t->two_phase.concluded ? "" : "CALLER";
+    return find_whole_call(t, &call) && call.op == SM_OP_QUERY ? "SENDER" : "";
 }
 
 int query_txn_actions(struct apply *a)

@@ -47,6 +47,7 @@ static const struct {
     {"SENDER_ROLLED_BACK", "query: %d"},
     {"CALLER_ROLLED_BACK", "the caller's local transaction has not committed"},
     {"PARENT_ROLLED_BACK", "the transaction around it rolled back"},
+    {"PARENT_COMMITTED", "the transaction around it committed without its vote"},
     {"CHILD_ROLLED_BACK", "the nested transaction %x ran steps and rolled back"},
     {"AWAITED_LOST", "waitFor: that transaction is unknown or was stopped"},
     {"AWAITED_ROLLED_BACK", "waitFor: that transaction has rolled back"},
@@ -62,6 +63,8 @@ static const struct {
     /* why there is an outcome */
     {"WITHOUT_CALLER", "an operator has decided without the caller's row"},
     {"CALLER_COMMITTED", "the caller's local transaction has committed"},
+    {"COMMITTED_WITHOUT_CHILD",
+     "the caller's local transaction has committed, but the nested transaction %x ran steps and rolled back"},
     {"ROW_PRUNABLE", "the caller's database lacks its row, but %_"},
     {"SKIPPED", "an operator has skipped the branch %b"},
     {"CORRECTED", "an operator has corrected a call that may have done its work"},

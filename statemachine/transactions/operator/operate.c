@@ -124,7 +124,8 @@ int order_check(struct apply *a, const struct order *o)
 int act_check(struct apply *a, const struct txn *t, enum act act)
 {
     enum txn_status stands = txn_stands(t);
-    const bool ends_query = delegate_is_querying(t) && (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
+    const bool ends_query =
+        delegate_is_querying(t) && (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
     const uint32_t from = acts[act].from | (act == ACT_SKIP && t->message.outbox ? BIT(TXN_ACTIVE) : 0) |
                           (ends_query ? BIT(TXN_PREPARING) : 0);
     if ((from & BIT(t->status)) == 0 ||

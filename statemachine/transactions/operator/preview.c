@@ -6,6 +6,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/store/draft.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
@@ -19,6 +20,7 @@ struct sandbox {
     struct codec_writer args, result;
     struct codec_arena arena;
     uint32_t mark;
+    bool overrides;
 };
 
 static void open_sandbox(struct sandbox *s, const struct apply *query)
@@ -65,11 +67,12 @@ static void begin_command(struct sandbox *s, uint32_t type)
 }
 
 /* The arguments of a TXN_ACT whose evidence contradicts nothing.  The order has the other fields. */
-static void write_evidence(struct codec_writer *args, struct assent_bytes xid)
+static void write_evidence(struct codec_writer *args, struct assent_bytes xid, bool overrides)
 {
     codec_list(args, TXN_ACT_EVIDENCE + 1);
-    for (uint32_t i = 0; i < TXN_ACT_EVIDENCE; i++)
+    for (uint32_t i = 0; i < TXN_ACT_OVERRIDE; i++)
         codec_nil(args);
+    codec_bool(args, overrides);
     codec_list(args, 1);
     codec_list(args, EVIDENCE_XID + 1);
     codec_text(args, scoped_name(xid, NULL));
@@ -81,7 +84,7 @@ static int run_action(struct sandbox *s, struct assent_bytes xid, struct order o
     if (!txn_load(s->a.txn, xid, &t))
         return ASSENT_TXN_NOT_FOUND;
     if (type == COMMAND_TXN_ACT)
-        write_evidence(&s->args, xid);
+        write_evidence(&s->args, xid, s->overrides);
     else
         codec_list(&s->args, 0);
     begin_command(s, type);
@@ -181,6 +184,7 @@ int preview_action(const struct apply *query, struct assent_bytes xid, const str
     *out = (struct preview){.is_complete = true};
     codec_writer_init(&out->calls);
     open_sandbox(&s, query);
+    s.overrides = arg_bool(query->command, QUERY_TXN_ACTIONS_OVERRIDE, false);
     const struct decision decision = read_decision(&s.a, order);
     if (txn_load(s.a.txn, xid, &out->after))
         decision_list_subjects(s.a.txn, xid, &out->after, &decision, note_subject, &out->checks_evidence);
@@ -189,6 +193,8 @@ int preview_action(const struct apply *query, struct assent_bytes xid, const str
     if (rv == ASSENT_OK) {
         follow_calls(&s, *budget, out);
         (void)txn_load(s.a.txn, xid, &out->after);
+        /* The query may be in progress already. */
+        out->asks |= out->after.status == TXN_PREPARING && delegate_is_querying(&out->after);
     }
     close_sandbox(&s, budget);
     return rv;

@@ -104,6 +104,12 @@ def declare_steps(c: Case) -> None:
         c.post("step", branch=branch, step=name, cancelUrl=f"{c.url}/{branch}/cancel", signingKey="0" * 64)
 
 
+def announce(c: Case) -> None:
+    declare_steps(c)
+    c.post("step", branch="claim", callerBranch="row", queryUrl=f"{c.url}/whole", querySigningKey="0" * 64,
+           queryPayload={})
+
+
 def delegate(c: Case, delay_ms: int) -> None:
     declare_steps(c)
     c.post("delegate", branch="row", queryUrl=f"{c.url}/whole", signingKey="0" * 64, timeoutMs=delay_ms)
@@ -148,6 +154,7 @@ def list_two_phase_builders(mode: str) -> list[tuple[str, str, Builder]]:
 BUILDERS: list[tuple[str, str, Builder]] = [
     *(builder for mode in ("TCC", "XA", "AT") for builder in list_two_phase_builders(mode)),
     ("TCC", "ACTIVE", declare_steps),
+    ("TCC", "ACTIVE", announce),
     ("TCC", "PREPARING", lambda c: delegate(c, 1)),
     ("TCC", "PREPARING", lambda c: delegate(c, HOUR_MS)),
     ("SAGA", "RUNNING", lambda c: submit_saga(c, {"c/action": 500})),
@@ -227,7 +234,8 @@ def each_preview_lists_the_calls_that_follow(cluster: Cluster, url: str) -> None
 
 
 def the_same_holds_after_a_restore(build_folder: str, url: str) -> None:
-    undecided = [builder for _, status, builder in BUILDERS if status in ("ACTIVE", "RUNNING", "SUSPENDED")]
+    undecided = [builder for _, status, builder in BUILDERS
+                 if status in ("ACTIVE", "RUNNING", "SUSPENDED") and builder is not announce]
     with Cluster(build_folder, options=PATIENT) as cluster:
         groups = [[build(cluster, url, builder) for _ in range(4)] for builder in undecided]
         node = cluster.nodes[0]
@@ -270,11 +278,14 @@ def assentctl_shows_the_report(cluster: Cluster, url: str) -> None:
     c = build(cluster, url, lambda c: delegate(c, 1))
     shown = run_on_terminal(cluster, "txn", "show", c.xid)
     assert "TCC" not in shown and "caller's local commit decides" in shown and "leaves the outcome UNVERIFIED" in shown
+    assert "an instance of its caller" in " ".join(shown.split())
     shown = run_on_terminal(cluster, "txn", "back", c.xid, "--dry-run")
+    assert "unless the caller has committed" in shown and "cancel" not in shown
+    shown = run_on_terminal(cluster, "txn", "back", c.xid, "--dry-run", "--override")
     assert shown.index(f"cancel of chargeCard: {c.url}/b/cancel") < shown.index("cancel of reserveSeat")
     assert c.read_report()["status"] == "PREPARING"
     RESPONSES[c.xid]["b/cancel"] = 500
-    cluster.ctl("txn", "back", c.xid, "--by", "ann", "--reason", "a long reason, " * 20, check=True)
+    cluster.ctl("txn", "back", c.xid, "--override", "--by", "ann", "--reason", "a long reason, " * 20, check=True)
     c.await_rest()
     assert "last error of chargeCard" in run_on_terminal(cluster, "txn", "show", c.xid)
     assert "BRANCH_NOT_FOUND" in cluster.ctl("txn", "skip", c.xid, "--branch", "unknown", *WHO).stderr

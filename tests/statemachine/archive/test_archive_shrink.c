@@ -161,6 +161,30 @@ static void a_repeated_acknowledgement_gets_the_same_response(void **state)
         ASSENT_BRANCH_NOT_FOUND);
 }
 
+static void a_caller_can_repeat_its_conclusion_and_its_rollback(void **state)
+{
+    static const char conclusion[] = "{'xid':'%s','branch':'row','committed':true}";
+    struct sm_harness *h = *state;
+    enable_archive(h, 0);
+    for (int i = 0; i < 2; i++) {
+        run_command(h, COMMAND_TXN_BEGIN, "{'xid':'t%d'}", i);
+        run_command(h, COMMAND_TXN_STEP,
+                    "{'xid':'t%d','branch':'b','callerBranch':'row','queryUrl':'http://p/q',"
+                    "'querySigningKey':'%032d','queryPayload':{}}",
+                    i, 0);
+    }
+    for (int i = 0; i < 2; i++) {
+        run_command(h, COMMAND_TXN_CONCLUDE, conclusion, "t0");
+        assert_string_equal(sm_text(h, "status"), "COMMITTED");
+        run_command(h, COMMAND_TXN_ROLLBACK, "{'xid':'t1','callerBranch':'row'}");
+        assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
+        drain_queue(h);
+        assert_string_equal(find_form(h, "t0"), "shrunk");
+        assert_string_equal(find_form(h, "t1"), "shrunk");
+    }
+    assert_int_equal(try_command(h, COMMAND_TXN_CONCLUDE, conclusion, "t1"), ASSENT_TXN_DECIDED);
+}
+
 static void so_does_one_after_a_rollback(void **state)
 {
     static const char *const words[] = {"'branch':'01','outcome':'success'",
@@ -444,6 +468,7 @@ int main(void)
         CASE(a_repeated_acknowledgement_gets_the_same_response),
         CASE(an_earlier_attempts_failure_flags_no_shrunk_saga),
         CASE(so_does_one_after_a_rollback),
+        CASE(a_caller_can_repeat_its_conclusion_and_its_rollback),
         CASE(a_saga_shrinks_only_when_no_late_success_can_need_a_compensation),
         CASE(the_outcome_row_is_small),
         CASE(every_branch_precedes_its_transaction),

@@ -276,6 +276,221 @@ static void the_caller_may_still_delegate(void **state)
     assert_string_equal(due(h), "p/s:cancel");
 }
 
+static void a_step_stores_no_query_that_could_not_decide(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_RESOURCE_PUT,
+       "{'resource':'a','kind':'postgresql','address':'127.0.0.1:1','database':'d','user':'u','by':'ann',"
+       "'reason':'r'}");
+    begun(h, "xa", "", "'mode':'XA','branches':[{'branch':'db','resource':'a'}]");
+    begun(h, "saga", "", STEP);
+    begun(h, "in-saga", "saga", "");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'endless','timeoutMs':0}");
+    const char *const xids[] = {"xa", "in-saga", "endless"};
+    for (size_t i = 0; i < sizeof xids / sizeof xids[0]; i++) {
+        assert_int_equal(announce(h, xids[i], "s", "row"), ASSENT_OK);
+        assert_string_equal(sm_text(h, "callerBranch"), "");
+    }
+    begun(h, "empty", "", "'mode':'XA'");
+    assert_int_equal(announce(h, "empty", "s", "row"), ASSENT_OK);
+    assert_int_equal(sm_run(h, COMMAND_TXN_BRANCH, "{'xid':'empty','branch':'db','resource':'a'}"),
+                     ASSENT_INVALID);
+}
+
+static void an_incomplete_announcement_is_refused(void **state)
+{
+    static const char *const fields[] = {
+        "'callerBranch':'row'",
+        ANNOUNCEMENT,
+        "'callerBranch':'row','queryUrl':'http://q','querySigningKey':'" KEY "'",
+        "'callerBranch':'row','queryUrl':'http://q','querySigningKey':'short','queryPayload':{}",
+        "'callerBranch':'row','queryUrl':'xa://a','querySigningKey':'" KEY "','queryPayload':{}",
+        "'callerBranch':'row','queryUrl':'','querySigningKey':'" KEY "','queryPayload':{}"};
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        char args[256];
+        snprintf(args, sizeof args, "{'xid':'p','branch':'t',%s}", fields[i]);
+        assert_int_equal(sm_run(*state, COMMAND_TXN_STEP, args), ASSENT_INVALID);
+    }
+}
+
+/* A service of release 0.6 has begun the transaction, and a later one passes the query on. */
+static void a_later_step_may_bring_the_query(void **state)
+{
+    struct sm_harness *h = *state;
+    begun(h, "late", "", "");
+    begun(h, "inner", "late", "");
+    ok(h, COMMAND_TXN_STEP, "{'xid':'late','branch':'old'}");
+    assert_string_equal(sm_text(h, "callerBranch"), "");
+    assert_int_equal(announce(h, "inner", "s", "row"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "xid"), "late");
+    assert_string_equal(sm_text(h, "callerBranch"), "row");
+    assert_int_equal(delegate(h, "late", "row"), ASSENT_CONFLICT); /* inner has not voted */
+}
+
+/* Gives the reason that the transaction then has. */
+static const char *request_rollback(struct sm_harness *h, int way)
+{
+    switch (way) {
+    case 0:
+        sm_advance(h, 61000);
+        ok(h, COMMAND_TICK, "{}");
+        return "timeout";
+    case 1:
+        ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','reason':'a stranger','callerBranch':'other'}");
+        ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','reason':'a stranger'}");
+        return "a stranger";
+    case 2:
+        assert_int_equal(act(h, "back", ""), ASSENT_OK);
+        return "back by ann: test";
+    case 3:
+        assert_int_equal(act(h, "pause", ""), ASSENT_OK);
+        assert_int_equal(act(h, "back", ""), ASSENT_OK);
+        return "back by ann: test";
+    default:
+        assert_int_equal(conclude(h, "row", false), ASSENT_OK);
+        return "the caller's local transaction has not committed";
+    }
+}
+
+static void only_the_row_ends_it_whoever_wants_a_rollback(void **state)
+{
+    for (int i = 0; i < 10; i++) {
+        assert_int_equal(set_up_announced(state), 0);
+        struct sm_harness *h = *state;
+        const char *reason = request_rollback(h, i / 2);
+        const bool has_committed = i % 2 == 0;
+        check_state(h, "PREPARING", "");
+        assert_string_equal(due(h), "p/00:query");
+        assert_int_equal(announce(h, "p", "late", "row"), ASSENT_TXN_DECIDED);
+        assert_int_equal(delegate(h, "p", "row"), ASSENT_TXN_DECIDED);
+        assert_int_equal(report_attempt(h, "p", "00", SM_OP_QUERY, 0,
+                                        has_committed ? SM_OUTCOME_SUCCESS : SM_OUTCOME_FAILURE),
+                         ASSENT_OK);
+        assert_string_equal(due(h), has_committed ? "p/s:confirm" : "p/s:cancel");
+        check_state(h, has_committed ? "COMMITTING" : "ROLLING_BACK", "");
+        assert_string_equal(sm_text(h, "reason"), has_committed ? "" : reason);
+        assert_int_equal(sm_harness_teardown(state), 0);
+    }
+}
+
+static void a_commit_rolls_back_what_has_not_voted(void **state)
+{
+    struct sm_harness *h = *state;
+    begun(h, "voted", "p", BRANCH);
+    begun(h, "open", "p", BRANCH);
+    begun(h, "saga", "p", STEP);
+    assert_int_equal(commit(h, "voted"), ASSENT_OK);
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK);
+    stands(h, "voted", "COMMITTING");
+    stands(h, "open", "ROLLING_BACK");
+    stands(h, "saga", "ROLLING_BACK");
+    check_state(h, "COMMITTING", "");
+}
+
+static void a_commit_is_flagged_if_that_has_run_steps(void **state)
+{
+    struct sm_harness *h = *state;
+    begun(h, "q", "p", "");
+    assert_int_equal(announce(h, "q", "t", "row"), ASSENT_OK);
+    assert_int_equal(rollback(h, "p"), ASSENT_OK);
+    report(h, "p", "00", QUERY, SUCCESS);
+    stands(h, "q", "ROLLED_BACK");
+    check_state(h, "COMMITTING", "HEURISTIC");
+    assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'p'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "lastFailure.code"), "COMMITTED_WITHOUT_CHILD");
+    assert_string_equal(sm_text(h, "lastFailure.xid"), "q");
+}
+
+static void a_nested_rollback_needs_the_row_too(void **state)
+{
+    struct sm_harness *h = *state;
+    begun(h, "q", "p", "");
+    assert_int_equal(announce(h, "q", "t", "row"), ASSENT_OK);
+    assert_int_equal(rollback(h, "q"), ASSENT_OK);
+    assert_string_equal(due(h), "p/00:query");
+    assert_int_equal(delegate(h, "p", "row"), ASSENT_TXN_DECIDED);
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK);
+    check_state(h, "COMMITTING", "HEURISTIC");
+}
+
+static void a_suspended_transaction_keeps_its_conclusion(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(act(h, "pause", ""), ASSENT_OK);
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK);
+    sm_advance(h, 120000);
+    assert_int_equal(rollback(h, "p"), ASSENT_TXN_DECIDED);
+    assert_int_equal(act(h, "back", ",'override':true"), ASSENT_TXN_DECIDED);
+    check_state(h, "SUSPENDED", "");
+    assert_string_equal(due(h), "");
+    assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'p','action':'force'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "actions.0.outcome"), "HEURISTIC");
+    assert_int_equal(act(h, "resume", ""), ASSENT_OK);
+    assert_string_equal(due(h), "p/s:confirm");
+    check_state(h, "COMMITTING", "");
+}
+
+static void the_previews_say_who_decides(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'p','action':'back'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "decidedBy"), "CALLER");
+    assert_int_equal(sm_count(h, "pending"), 0);
+    assert_string_equal(sm_text(h, "actions.0.calls.0.op"), "query");
+    assert_string_equal(sm_text(h, "actions.0.status"), "");
+    assert_string_equal(sm_text(h, "actions.0.outcome"), "");
+    assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'p','action':'back','override':true}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "actions.0.status"), "ROLLED_BACK");
+    assert_string_equal(sm_text(h, "actions.0.outcome"), "UNVERIFIED");
+    assert_int_equal(act(h, "skip", ",'branch':'00'"), ASSENT_CONFLICT);
+    assert_int_equal(act(h, "force", ""), ASSENT_OK);
+    check_state(h, "STOPPED", "UNVERIFIED");
+}
+
+static void a_restore_leaves_it_to_the_row(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, "'incarnation':2");
+    ok(h, COMMAND_NAMESPACE_CONFIRM, "{'all':true}");
+    check_state(h, "ACTIVE", "");
+    assert_int_equal(act(h, "pause", ""), ASSENT_OK);
+    assert_int_equal(act(h, "resume", ""), ASSENT_OK);
+    (void)request_rollback(h, 0);
+    check_state(h, "PREPARING", "");
+    report(h, "p", "00", QUERY, SUCCESS);
+    check_state(h, "COMMITTING", "");
+}
+
+/* The namespace is still closed, and the lost cluster may have got the nested transaction's vote. */
+static void after_a_restore_a_conclusion_waits_for_what_is_in_doubt(void **state)
+{
+    struct sm_harness *h = *state;
+    begun(h, "q", "p", BRANCH);
+    reach_level(h, "'incarnation':2");
+    assert_int_equal(announce(h, "p", "t", "row"), ASSENT_NAMESPACE_CLOSED);
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK);
+    ok(h, COMMAND_NAMESPACE_CONFIRM, "{'all':true}");
+    sm_advance(h, 120000);
+    assert_int_equal(rollback(h, "p"), ASSENT_TXN_DECIDED);
+    check_state(h, "PREPARING", "");
+    assert_string_equal(due(h), "");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'q','act':'settle','decision':'commit','by':'ann','reason':'test'}");
+    stands(h, "p", "COMMITTING");
+    stands(h, "q", "COMMITTING");
+}
+
+static void a_result_in_the_guard_row_is_not_missed(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_STEP,
+       "{'xid':'p','branch':'t','step':'pay','cancelUrl':'http://pay/x','keepResult':true,'signingKey':'" KEY
+       "'}");
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','callerBranch':'row'}");
+    assert_string_equal(due(h), "p/t:cancel");
+    check_state(h, "ROLLING_BACK", "");
+    assert_string_equal(sm_text(h, "branches.1.resultKind"), "");
+}
+
 int main(void)
 {
 #define TEST(name)      cmocka_unit_test_setup_teardown(name, set_up_delegated, sm_harness_teardown)
@@ -295,6 +510,18 @@ int main(void)
         ANNOUNCED(a_conclusion_commits_without_a_delegation),
         ANNOUNCED(the_callers_rollback_needs_no_query),
         ANNOUNCED(the_caller_may_still_delegate),
+        ANNOUNCED(a_step_stores_no_query_that_could_not_decide),
+        ANNOUNCED(an_incomplete_announcement_is_refused),
+        ANNOUNCED(a_later_step_may_bring_the_query),
+        cmocka_unit_test(only_the_row_ends_it_whoever_wants_a_rollback),
+        ANNOUNCED(a_commit_rolls_back_what_has_not_voted),
+        ANNOUNCED(a_commit_is_flagged_if_that_has_run_steps),
+        ANNOUNCED(a_nested_rollback_needs_the_row_too),
+        ANNOUNCED(a_suspended_transaction_keeps_its_conclusion),
+        ANNOUNCED(the_previews_say_who_decides),
+        ANNOUNCED(a_restore_leaves_it_to_the_row),
+        ANNOUNCED(after_a_restore_a_conclusion_waits_for_what_is_in_doubt),
+        ANNOUNCED(a_result_in_the_guard_row_is_not_missed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
