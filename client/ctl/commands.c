@@ -349,7 +349,7 @@ const struct ctl_command commands_table[] = {
     {"participant", "check", .synopsis = "OPTION...", .says = "test a participant's idempotency",
      .run = participant_run_check,
      .options = "action= compensate= try= confirm= cancel= payload= refused-payload= state-url= "
-                "state-command= secret-file= header= rounds= yes",
+                "state-command= secret-file= sender-signature header= rounds= yes",
      .more =
          "MAKES REAL CALLS, which change the participant's data: use a test instance. It asks first, unless "
          "you "
@@ -363,9 +363,9 @@ const struct ctl_command commands_table[] = {
          "and {{incarnation}} in the payload are replaced.\n\n"
          "--refused-payload JSON is a payload that the action refuses, such as an overdraft; without it no "
          "refusal "
-         "is checked. --secret-file FILE signs the calls and checks bad signatures. --header 'NAME: VALUE' "
-         "adds "
-         "a header. "
+         "is checked. --secret-file FILE signs the calls and checks bad signatures. --sender-signature "
+         "does so as for a saga of a library, with the key in ASSENT_PROPAGATION_KEY. "
+         "--header 'NAME: VALUE' adds a header. "
          "--rounds N repeats each race (default 10). Exits with status 1 if a check fails, or else 4 if one "
          "is "
          "inconclusive."},

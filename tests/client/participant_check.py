@@ -10,10 +10,11 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 sys.path.append(str(Path(__file__).parents[1] / "lib"))
 from nodes import Cluster  # noqa: E402
-from participants import KEY, OVERDRAFT, FlawedParticipant, SqliteParticipant  # noqa: E402
+from participants import KEY, OVERDRAFT, PROPAGATION_KEY, FlawedParticipant, SqliteParticipant  # noqa: E402
 from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 BUILD = os.path.abspath(sys.argv.pop(1))
@@ -50,6 +51,19 @@ class ParticipantCheck(unittest.TestCase):
                 self.assertEqual(self.check(*self.list_options(sqlite.url, ops, rounds=2)), (0, {}))
                 self.assertEqual(self.report["passed"], count)
             self.assertEqual(self.check(*self.list_options(flaky.url)), (0, {}))
+
+    def test_a_receiver_is_checked_with_the_propagation_key(self):
+        def list_options(url, ops=SAGA):
+            return [*(one for one in self.list_options(url, ops) if "--secret-file" not in one), "--sender-signature"]
+
+        with FlawedParticipant() as correct, FlawedParticipant("signature optional") as careless:
+            with mock.patch.dict(os.environ, ASSENT_PROPAGATION_KEY=f" {PROPAGATION_KEY} ,{'x' * 32}"):
+                self.assertEqual(self.check(*list_options(correct.url)), (0, {}))
+                self.assertEqual(list(self.check(*list_options(careless.url))[1]), ["signature"])
+                self.assertIn("only to sagas", self.run_ctl(*list_options(correct.url, TCC)).stderr)
+                self.assertIn("either", self.run_ctl(*self.list_options(correct.url), "--sender-signature").stderr)
+            with mock.patch.dict(os.environ, ASSENT_PROPAGATION_KEY="short"):
+                self.assertIn("ASSENT_PROPAGATION_KEY", self.run_ctl(*list_options(correct.url)).stderr)
 
     def test_each_flaw_breaks_its_guarantee(self):
         for flaw, ops, failed, detail in [

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 KEY = b"a key of the participant"
+PROPAGATION_KEY = "0123456789abcdef" * 2
 SIGNED = ["Xid", "Namespace", "Encoding", "Branch", "Op", "Token", "Incarnation"]
 # By operation: the state to which it leads, and what it adds to the balance and to the reservation.
 OPERATIONS = {"action": (1, -10, 0), "compensate": (3, 10, 0), "try": (1, 0, 10), "confirm": (2, -10, -10), "cancel": (3, 0, -10)}
@@ -39,11 +40,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def verify_signature(self, body):
         flaw = self.server.flaw
-        if "Assent-Signature" not in self.headers:
+        header, key = "Assent-Signature", KEY
+        if "Assent-Sender-Signature" in self.headers:
+            header = "Assent-Sender-Signature"
+            key = hmac.new(PROPAGATION_KEY.encode(), f"assent-sender\n{self.headers['Assent-Xid']}".encode(),
+                           hashlib.sha256).hexdigest().encode()
+        if header not in self.headers:
             return flaw == "signature optional"
-        parts = dict(part.split("=") for part in self.headers["Assent-Signature"].split(","))
+        parts = dict(part.split("=") for part in self.headers[header].split(","))
         lines = [parts["t"], "POST", self.path, *(self.headers.get(f"Assent-{name}", "") for name in SIGNED), ""]
-        return (hmac.new(KEY, "\n".join(lines).encode() + body, hashlib.sha256).hexdigest() == parts["v3"] and
+        return (hmac.new(key, "\n".join(lines).encode() + body, hashlib.sha256).hexdigest() == parts["v3"] and
                 (abs(time.time() * 1000 - int(parts["t"])) < 300_000 or flaw == "ignores the age") or
                 flaw == "undo unverified" and self.headers["Assent-Op"] == "compensate")
 

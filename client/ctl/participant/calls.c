@@ -2,6 +2,8 @@
 #include "client/ctl/participant/calls.h"
 
 #include <assert.h>
+#include <nettle/base16.h>
+#include <nettle/hmac.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -53,6 +55,11 @@ struct branch calls_reuse_xid(struct branch branch)
     const uint64_t now_us = (uint64_t)read_wall_clock_us(), after_us = branch.incarnation.token + PHASE_NR;
     branch.incarnation = incarnation_make(draw_random(), now_us > after_us ? now_us : after_us);
     return branch;
+}
+
+bool calls_are_signed(const struct participant *participant)
+{
+    return participant->keys != NULL || participant->propagation_key.size > 0;
 }
 
 const char *calls_get_op(const struct participant *participant, enum phase phase)
@@ -159,11 +166,29 @@ static void corrupt_signature(char *signature)
     }
 }
 
+/* With the key that a library derives for the xid (docs/reference/core-protocol.md). */
+static bool sign_as_sender(struct assent_bytes propagation_key, struct assent_bytes xid,
+                           const struct signature_call *subject, int64_t now_ms,
+                           char out[SIGNATURE_BYTES_MAX])
+{
+    const struct assent_bytes purpose = bytes_of("assent-sender\n");
+    struct hmac_sha256_ctx context;
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    char key[BASE16_ENCODE_LENGTH(sizeof digest)];
+    hmac_sha256_set_key(&context, propagation_key.size, propagation_key.base);
+    hmac_sha256_update(&context, purpose.size, purpose.base);
+    hmac_sha256_update(&context, xid.size, xid.base);
+    hmac_sha256_digest(&context, sizeof digest, digest);
+    base16_encode_update(key, sizeof digest, digest);
+    return signature_make_with_key((struct assent_bytes){(const uint8_t *)key, sizeof key}, subject, now_ms,
+                                   out);
+}
+
 /* Most forgeries are the valid signature of a slightly different call. */
 static void add_signature(struct curl_slist **list, const struct participant *participant,
                           const struct call *call, struct call_identity identity, struct assent_bytes body)
 {
-    if (participant->keys == NULL || call->forgery == FORGERY_UNSIGNED)
+    if (!calls_are_signed(participant) || call->forgery == FORGERY_UNSIGNED)
         return;
     if (call->forgery == FORGERY_OTHER_XID)
         identity.xid.size--;
@@ -179,11 +204,13 @@ static void add_signature(struct curl_slist **list, const struct participant *pa
     char signature[SIGNATURE_BYTES_MAX];
     call_headers_fill(&headers, &identity);
     call_headers_select_signed(&headers, &subject);
-    if (!signature_make(participant->keys, &subject, now_ms, signature))
+    const bool is_sender = participant->keys == NULL;
+    if (!(is_sender ? sign_as_sender(participant->propagation_key, identity.xid, &subject, now_ms, signature)
+                    : signature_make(participant->keys, &subject, now_ms, signature)))
         abort(); /* the URL was validated */
     if (call->forgery == FORGERY_WRONG_KEY)
         corrupt_signature(signature);
-    add_header(list, "Assent-Signature", bytes_of(signature));
+    add_header(list, is_sender ? "Assent-Sender-Signature" : "Assent-Signature", bytes_of(signature));
 }
 
 static struct curl_slist *make_headers(const struct participant *participant, const struct call *call,

@@ -18,9 +18,10 @@ struct participant {
     bool tcc;
     const char *url[PHASE_NR];
     const char *payload;
-    const char *refused_payload; /* one that the action refuses; NULL: none is known */
-    struct curl_slist *headers;  /* the user's */
-    struct signature_keys *keys; /* NULL: calls are not signed */
+    const char *refused_payload;         /* one that the action refuses; NULL: none is known */
+    struct curl_slist *headers;          /* the user's */
+    struct signature_keys *keys;         /* for Assent-Signature, or NULL */
+    struct assent_bytes propagation_key; /* for Assent-Sender-Signature in its place, or empty */
     const char *state_url, *state_command;
 };
 
@@ -62,6 +63,7 @@ struct call {
 struct branch calls_create_branch(void);
 /* The same xid and name in a transaction that begins now. */
 struct branch calls_reuse_xid(struct branch branch);
+bool calls_are_signed(const struct participant *participant);
 /* The value of Assent-Op. */
 const char *calls_get_op(const struct participant *participant, enum phase phase);
 

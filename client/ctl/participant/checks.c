@@ -314,8 +314,8 @@ static bool send_forgeries(struct run *run, struct branch branch, enum phase pha
 static bool check_signatures(struct run *run)
 {
     const struct branch branch = calls_create_branch();
-    if (run->participant->keys == NULL)
-        return conclude(run, CHECK_SKIPPED, "It needs --secret-file.");
+    if (!calls_are_signed(run->participant))
+        return conclude(run, CHECK_SKIPPED, "It needs --secret-file or --sender-signature.");
     return send_forgeries(run, branch, PHASE_ACTION, run->initial) &&
            apply_branch(run, branch, "a transaction that had forged calls") &&
            (!run->participant->tcc || send_forgeries(run, branch, PHASE_CONFIRM, run->applied)) &&
@@ -416,7 +416,7 @@ static const struct check {
     {"branches", "branches of one transaction are independent",
      "Include Assent-Branch in the key of the guard row.", check_branches, false},
     {"signature", "a call with a bad signature is rejected",
-     "Verify v3 of Assent-Signature, and its age, before anything else.", check_signatures, false},
+     "Verify v3 of the signature, and its age, before anything else.", check_signatures, false},
     {"stray-confirm", "a confirm without a try is rejected",
      "Without a guard row of the try, change nothing and respond 409.", check_stray_confirm, true},
     {"duplicate-confirm", "a repeated confirm has no further effect",

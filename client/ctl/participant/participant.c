@@ -18,6 +18,7 @@
 
 #define ROUNDS_DEFAULT 10
 #define ROUNDS_MAX     10000
+#define KEY_BYTES_MIN  32 /* of a propagation key */
 #define INDENT         14 /* column of the text beside a result */
 
 struct options {
@@ -146,6 +147,22 @@ static enum exit_code load_payloads(struct options *o)
     return code;
 }
 
+/* The first of the keys signs, as in a library. */
+static enum exit_code load_propagation_key(struct options *o)
+{
+    const char *variable = getenv("ASSENT_PROPAGATION_KEY");
+    struct assent_bytes keys = bytes_of(variable != NULL ? variable : "");
+    if (o->secret_file != NULL)
+        return usage_error("give either --secret-file or --sender-signature");
+    if (o->participant.tcc)
+        return usage_error("--sender-signature applies only to sagas");
+    o->participant.propagation_key = bytes_trimmed(bytes_take_to(&keys, ','));
+    if (o->participant.propagation_key.size < KEY_BYTES_MIN)
+        return usage_error("--sender-signature needs ASSENT_PROPAGATION_KEY, with at least %d characters",
+                           KEY_BYTES_MIN);
+    return EXIT_DONE;
+}
+
 static enum exit_code parse_options(struct options *o, const struct arguments *args)
 {
     enum exit_code code = take_values(o, args);
@@ -155,6 +172,8 @@ static enum exit_code parse_options(struct options *o, const struct arguments *a
     if (o->rounds_text != NULL &&
         (!value_parse_number(o->rounds_text, NULL, &o->rounds) || o->rounds < 1 || o->rounds > ROUNDS_MAX))
         return usage_error("--rounds takes a number from 1 to %d", ROUNDS_MAX);
+    if (arguments_has(args, "sender-signature"))
+        return load_propagation_key(o);
     if (o->secret_file != NULL &&
         !signature_open_file(&o->participant.keys, o->secret_file, "--secret-file", error, sizeof error))
         return usage_error("%s", error);
