@@ -102,16 +102,22 @@ static void write_expiry(struct databases_request *r)
         text_printf(out, " and state > 1 and xid like 'assent:%012" PRIx64 ":%%'", p->order.tag);
         return;
     }
-    text_cstr(out, " and state > 0");
-    if (p->order.exclusive)
+    /* The token of a consumer's row is the retention that it has declared, in seconds. */
+    text_printf(out, " and state > 0 and case when branch like 'consumer:%%' and token > 0 then %s > token",
+                is_postgresql(r) ? "extract(epoch from now() - greatest(create_time, update_time))"
+                                 : "timestampdiff(second, greatest(create_time, update_time), now())");
+    if (p->order.exclusive) {
+        text_cstr(out, " else true end");
         return;
+    }
+    text_cstr(out, " when branch like 'consumer:%' then false else");
     incarnation_write(incarnation, incarnation_make(p->order.draw, 1));
     /* A generated xid, with or without its namespace and scope; not one that merely contains it.
      * The libraries' markers have a `!` before it. */
-    text_printf(out, " and (concat('@', xid) %s '@!?%016" PRIx64 "[0-9a-f]{16}([[:cntrl:]]@[0-9a-f]{16})?$'",
+    text_printf(out, " (concat('@', xid) %s '@!?%016" PRIx64 "[0-9a-f]{16}([[:cntrl:]]@[0-9a-f]{16})?$'",
                 is_postgresql(r) ? "~" : "regexp", p->order.draw);
     text_printf(out, " or ascii(right(xid, %d)) = %d", 1 + INCARNATION_DIGITS, INCARNATION_KEY_MARK);
-    text_printf(out, " and right(xid, %d) like '%.*s%%')", INCARNATION_DIGITS, INCARNATION_CLUSTER_DIGITS,
+    text_printf(out, " and right(xid, %d) like '%.*s%%') end", INCARNATION_DIGITS, INCARNATION_CLUSTER_DIGITS,
                 incarnation);
 }
 

@@ -359,6 +359,9 @@ static void pruning_deletes_only_expired_rows_of_this_cluster(void **state)
                "('abcdef00000000210000000000000004-ship', 'other', 2, 1), "
                "('abcdef00000000210000000000000004\x1f"
                "0001200000000007', 'other', 2, 1)");
+    world_exec("insert into assent_branch (xid, branch, state, token) values "
+               "('declared', 'consumer:a', 1, 86400), ('longer', 'consumer:a', 1, 3000000), "
+               "('abcdef00000000210000000000000005', 'consumer:a', 1, 0)");
     world_exec("insert into %s (xid, branch, state, token) values ('assent:000000000001:x', 'kept', 2, 0)",
                at_table);
     for (int i = 0; i < 2; i++)
@@ -372,9 +375,11 @@ static void pruning_deletes_only_expired_rows_of_this_cluster(void **state)
     expect(world_call(SM_OP_TRY, &prepared), SM_OUTCOME_SUCCESS, ""); /* its row is locked */
 
     assert_true(strtol(prune(&order)->cell[PRUNE_DELETED], NULL, 10) > 451);
-    assert_int_equal(world_number("select count(*) from assent_branch"), 7);
+    assert_int_equal(world_number("select count(*) from assent_branch"), 9);
+    assert_int_equal(world_number("select count(*) from assent_branch where xid = 'declared'"), 0);
     order.exclusive = true;
-    assert_string_equal(prune(&order)->cell[PRUNE_DELETED], "5");
+    assert_string_equal(prune(&order)->cell[PRUNE_DELETED], "6");
+    assert_int_equal(world_number("select count(*) from assent_branch where xid = 'longer'"), 1);
     assert_int_equal(world_number("select count(*) from assent_branch where branch = 'kept'"), 2);
     order.after = bytes_of("a..");
     assert_string_equal(prune(&order)->cell[PRUNE_EXAMINED], "2");
