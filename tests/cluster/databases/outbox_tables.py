@@ -260,6 +260,16 @@ def check_long_import(w: World) -> None:
     assert w.database.execute("select count(*) from assent_stamps_assent_outbox") == "0"
 
 
+def check_signatures(w: World) -> None:
+    key = "5e" * 32
+    saga = json.dumps({"signingKey": key, "steps": [{"actionUrl": f"{w.receiver.url}/signed", "payload": 2}]})
+    w.run(w.insert("/signed", 1, options=json.dumps({"signingKey": key})))
+    w.expect("/signed", 1)
+    w.run(f"insert into assent_outbox (url, payload) values ('saga:', '{saga}');")
+    w.expect("/signed", 1, 2)
+    assert all("Assent-Sender-Signature" in headers for path, headers, _ in w.receiver.calls if path == "/signed")
+
+
 def check_search_path(w: World) -> None:
     """The triggers run with their owner's rights, so a sender's own functions and operators must not replace theirs."""
     if not w.is_postgresql:
@@ -847,7 +857,7 @@ def check_other_clusters(w: World) -> None:
     assert [headers["Assent-Incarnation"] for path, headers, _ in w.receiver.calls if path == "/claimed"] == [None]
 
 
-CHECKS = [check_content, check_trace, check_sagas, check_unread_rows,
+CHECKS = [check_content, check_trace, check_signatures, check_sagas, check_unread_rows,
           check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
           check_compensations,
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
