@@ -107,6 +107,7 @@ add_library(assent_statemachine STATIC
     transactions/doubt.c
     transactions/unverified.c
     transactions/fate.c
+    transactions/history.c
     transactions/operator/action_query.c
     transactions/operator/cause.c
     transactions/operator/preview.c

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "client/ctl/actions.h"
+#include "client/ctl/history.h"
 #include "client/ctl/waits.h"
 
 static const char *get_text(const json_t *object, const char *key)
@@ -146,6 +147,7 @@ static void show_branches(struct piece txn, const json_t *report)
     show_table("timeline", piece_member(txn, "timeline"), of_timeline);
     show_table("steps", piece_member(txn, "steps"), of_workflow);
     show_table("branches", branches, of_branches);
+    history_show_branches(branches);
     while (piece_next(&rest, &key, &row))
         show_branch_texts(row, report);
 }

@@ -250,7 +250,7 @@ static void conceal_members(struct codec_arena *arena, struct assent_bytes paren
         const struct assent_bytes key =
             codec_kind(tree) == CODEC_MAP ? codec_as_bytes(codec_key_at(tree, i)) : bytes_of("");
         const struct codec_node *member = get_member(tree, i);
-        if (holds_data(key))
+        if (holds_data(key) || (bytes_equal(key, bytes_of("failure")) && codec_kind(member) == CODEC_TEXT))
             replace_data(arena, member);
         else if (codec_kind(member) != CODEC_TEXT)
             conceal_members(arena, key, member);

@@ -28,8 +28,8 @@ bool conceal_has_status(struct assent_bytes text);
 /* Could this text be what these have left of another? */
 bool conceal_may_have_changed(struct assent_bytes text);
 
-/* Apply them to the texts of a parsed result, and mask its header values, payloads, results and the values of
- * versioned objects. */
+/* Apply them to the texts of a parsed result, and mask its header values, payloads, results, the failures of
+ * steps and the values of versioned objects. */
 void conceal_tree(struct codec_arena *arena, const struct codec_node *tree);
 /* The same for an encoded result.  False: it is malformed, and nothing was written. */
 bool conceal_result(struct assent_bytes result, struct codec_writer *out);

@@ -61,7 +61,8 @@ static int write_branches(struct archive_read *read, struct codec_writer *out)
         "branch status outcome actionUrl compensateUrl confirmUrl cancelUrl resource preparedId statements "
         "action acknowledgeUs payload payloadBase64 keyBase64 tombstone "
         "timeoutMs retryBaseMs retryCapMs retryFactor retryJitter retryLimit "
-        "attempts lastError nextDueUs registeredUs finishedUs headers resultKind result useResults",
+        "attempts lastError nextDueUs registeredUs finishedUs ranUs failure undo skipped headers "
+        "resultKind result useResults",
         "", 0};
     int n = 0;
     for (uint32_t i = 1; i < read->n_rows; i++, n++) {

@@ -62,6 +62,7 @@ struct call {
     enum sm_outcome outcome;
     enum sm_certainty certainty; /* of a SUCCESS, or of a try */
     uint32_t retry_after_ms;     /* what the participant asked for */
+    enum reported_work work;     /* of a cancel or a compensation */
     bool urgent;                 /* somebody waits for the report */
     bool ahead;                  /* it was made before its row was there: call_go_on() */
     int64_t due_us;

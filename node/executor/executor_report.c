@@ -70,9 +70,10 @@ static size_t report_bytes(const struct call *c)
 static void put_report(struct codec_writer *w, const struct call *c)
 {
     bool doubted = c->certainty != SM_CERTAIN && (c->op == SM_OP_TRY || c->outcome == SM_OUTCOME_SUCCESS);
-    bool result = c->outcome == SM_OUTCOME_SUCCESS && c->result_kind != SM_RESULT_UNKNOWN;
+    bool work = c->outcome == SM_OUTCOME_SUCCESS && c->work != REPORTED_WORK_UNKNOWN;
+    bool result = work || (c->outcome == SM_OUTCOME_SUCCESS && c->result_kind != SM_RESULT_UNKNOWN);
     bool turns = result || doubted || c->turn != SM_TURN_NONE;
-    codec_list(w, result    ? BRANCH_REPORT_RESULT + 1
+    codec_list(w, work ? BRANCH_REPORT_WORK + 1 : result ? BRANCH_REPORT_RESULT + 1
                   : doubted ? BRANCH_REPORT_CERTAINTY + 1
                   : turns   ? BRANCH_REPORT_TURN + 1
                             : BRANCH_REPORT_RETRY_AFTER_MS + 1);
@@ -95,6 +96,8 @@ static void put_report(struct codec_writer *w, const struct call *c)
         codec_json(w, (struct assent_bytes){(const uint8_t *)c->result, c->result_size});
     else
         codec_nil(w);
+    if (work)
+        codec_uint(w, c->work);
 }
 
 static void batch_propose(struct batch *b, uint32_t n, struct assent_bytes ns)

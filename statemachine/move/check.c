@@ -136,7 +136,8 @@ static void check_branch_row(const struct record *r)
         require_time(progress.finished_us);
         require_time(progress.next_due_us);
         require_time(progress.acknowledge_us);
-        row_require(progress.status > 0 && progress.status < BRANCH_STATUS_NR);
+        require_time(progress.history.ran_us);
+        row_require(progress.status < BRANCH_STATUS_NR);
         row_require(progress.outcome < TXN_OUTCOME_NR && progress.error.size <= TXN_ERROR_BYTES_MAX);
     } else if (kind == BRANCH_KEY_NAME) {
         row_require(value.size == sizeof(uint32_t));

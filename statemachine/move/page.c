@@ -147,9 +147,13 @@ static size_t find_next_time(enum record_kind kind, struct assent_bytes key, str
         return SESSION_KEY_TIME_AT;
     if (after == 0 && kind == RECORD_VERSION_HISTORY)
         return key.base[key.size - 1] == 0 ? OBJECT_RECORD_TIME_AT : 0;
-    if (after > 0 || kind != RECORD_BRANCH_ROW || !key_take_text(&key, &xid))
+    if (kind != RECORD_BRANCH_ROW || !key_take_text(&key, &xid))
         return 0;
     const uint8_t row = row_take_u8(&key);
+    if (after > 0)
+        return row == BRANCH_KEY_PROGRESS && after == BRANCH_PROGRESS_TIME_AT
+                   ? branch_find_history_time(value)
+                   : 0;
     return row == BRANCH_KEY_PLAN       ? BRANCH_PLAN_TIME_AT
            : row == BRANCH_KEY_PROGRESS ? BRANCH_PROGRESS_TIME_AT
                                         : 0;

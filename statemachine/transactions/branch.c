@@ -19,6 +19,7 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/result.h"
@@ -121,17 +122,57 @@ void branch_move(struct branch_progress *p, enum branch_status to)
 
 /* ---- progress and reports ---- */
 
-enum { PROGRESS_FORMAT = 2 };
+enum { PROGRESS_FORMAT = 2, PROGRESS_FORMAT_HISTORY = 3 /* the same, with a history after `finished_us` */ };
 enum { PROGRESS_IS_CORRECTED = 1, PROGRESS_IS_LATE = 2, PROGRESS_IS_OUT_OF_TURN = 4 };
+
+static bool is_history_empty(const struct branch_history *history)
+{
+    return history->ran_us == 0 && history->undo == BRANCH_UNDO_NONE && history->skipped == 0 &&
+           !history->has_failed;
+}
+
+static void encode_history(struct row_writer *w, const struct branch_history *history)
+{
+    row_put_u64(w, (uint64_t)history->ran_us);
+    row_put_u8(w, (uint8_t)history->undo);
+    row_put_u8(w, (uint8_t)history->skipped);
+    row_put_u8(w, history->has_failed);
+    if (history->has_failed)
+        row_put_bytes(w, (struct assent_bytes){history->failure, history->failure_size});
+}
+
+static void decode_history(struct assent_bytes *row, struct branch_history *history)
+{
+    history->ran_us = (int64_t)row_take_u64(row);
+    history->undo = (enum branch_undo)row_take_u8(row);
+    history->skipped = (enum sm_op)row_take_u8(row);
+    history->has_failed = row_take_u8(row) != 0;
+    row_require(history->undo < BRANCH_UNDO_NR && history->skipped < SM_OP_NR);
+    if (!history->has_failed)
+        return;
+    const struct assent_bytes failure = row_take_bytes(row);
+    row_require(failure.size <= sizeof history->failure);
+    history->failure_size = (uint16_t)failure.size;
+    if (failure.size > 0)
+        memcpy(history->failure, failure.base, failure.size);
+}
+
+size_t branch_find_history_time(struct assent_bytes row)
+{
+    return row_take_u8(&row) == PROGRESS_FORMAT_HISTORY ? BRANCH_PROGRESS_TIME_AT + sizeof(uint64_t) : 0;
+}
 
 void branch_progress_decode(struct assent_bytes row, struct branch_progress *p)
 {
     uint64_t format = row_take_u8(&row);
-    row_require(format == PROGRESS_FORMAT);
+    row_require(format == PROGRESS_FORMAT || format == PROGRESS_FORMAT_HISTORY);
+    *p = (struct branch_progress){0};
     p->status = (enum branch_status)row_take_u8(&row);
     p->attempts = row_take_u32(&row);
     p->next_due_us = (int64_t)row_take_u64(&row);
     p->finished_us = (int64_t)row_take_u64(&row);
+    if (format == PROGRESS_FORMAT_HISTORY)
+        decode_history(&row, &p->history);
     p->error = row_take_bytes(&row);
     p->action = (enum sm_outcome)row_take_u8(&row);
     p->errors = row_take_u32(&row);
@@ -144,23 +185,33 @@ void branch_progress_decode(struct assent_bytes row, struct branch_progress *p)
     p->is_late = (marks & PROGRESS_IS_LATE) != 0;
     p->is_out_of_turn = (marks & PROGRESS_IS_OUT_OF_TURN) != 0;
     p->token = row.size > 0 ? row_take_u64(&row) : 0;
-    row_require(row.size == 0);
+    row_require(row.size == 0 && (p->status != 0 || format == PROGRESS_FORMAT_HISTORY));
+}
+
+bool branch_progress_read(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                          struct branch_progress *p)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
+    if (store_get(store, STORE_BRANCHES, key_bytes(&k), &row))
+        branch_progress_decode(row, p);
+    else
+        *p = (struct branch_progress){0};
+    return p->status != 0;
 }
 
 void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                           const struct txn *t, const struct branch_plan *plan, struct branch_progress *p)
 {
-    *p = (struct branch_progress){.status = BRANCH_REGISTERED};
     enum txn_status stands = txn_stands(t);
-    if (stands == TXN_ACTIVE && t->mode != TXN_MODE_WORKFLOW)
-        return;
-    struct store_key k;
-    branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
-    struct assent_bytes r;
-    if (store_get(store, STORE_BRANCHES, key_bytes(&k), &r)) {
-        branch_progress_decode(r, p);
+    if (stands == TXN_ACTIVE && t->mode != TXN_MODE_WORKFLOW) {
+        *p = (struct branch_progress){.status = BRANCH_REGISTERED};
         return;
     }
+    if (branch_progress_read(store, xid, ordinal, p))
+        return;
+    p->status = BRANCH_REGISTERED;
     if (txn_is_waiting(t) && !phase_two_is_released(t, plan))
         return;
     if (stands == TXN_RUNNING || stands == TXN_PREPARING) {
@@ -188,25 +239,35 @@ void branch_progress_clear(struct store_txn *store, struct assent_bytes xid, uin
     usage_del(store, STORE_BRANCHES, key_bytes(&k));
 }
 
+void branch_progress_reset(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                           const struct txn *t, const struct branch_history *history)
+{
+    if (is_history_empty(history))
+        branch_progress_clear(store, xid, ordinal);
+    else
+        branch_progress_put(store, xid, ordinal, t, &(struct branch_progress){.history = *history});
+}
+
 bool branch_progress_kept(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal)
 {
-    struct store_key k;
-    branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
-    struct assent_bytes row;
-    return store_get(store, STORE_BRANCHES, key_bytes(&k), &row);
+    struct branch_progress p;
+    return branch_progress_read(store, xid, ordinal, &p);
 }
 
 void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                          const struct txn *t, const struct branch_progress *p)
 {
     (void)t;
-    uint8_t room[57 + TXN_ERROR_BYTES_MAX];
+    uint8_t room[72 + BRANCH_FAILURE_BYTES_MAX + TXN_ERROR_BYTES_MAX];
     struct row_writer w = {room, 0, sizeof(room)};
-    row_put_u8(&w, PROGRESS_FORMAT);
+    const bool has_history = !is_history_empty(&p->history);
+    row_put_u8(&w, has_history ? PROGRESS_FORMAT_HISTORY : PROGRESS_FORMAT);
     row_put_u8(&w, (uint8_t)p->status);
     row_put_u32(&w, p->attempts);
     row_put_u64(&w, (uint64_t)p->next_due_us);
     row_put_u64(&w, (uint64_t)p->finished_us);
+    if (has_history)
+        encode_history(&w, &p->history);
     row_put_bytes(&w, p->error);
     row_put_u8(&w, (uint8_t)p->action);
     row_put_u32(&w, p->errors);
@@ -488,6 +549,7 @@ static int branch_report_one(struct apply *a, const struct report *r)
     }
     enum txn_status before = t.status;
     uint32_t pending = t.pending;
+    history_note_report(a, &p, r);
     if (t.mode == TXN_MODE_SAGA)
         saga_report(a, xid, &t, ordinal, &plan, &p, r);
     else if (r->op == SM_OP_TRY)
@@ -517,6 +579,7 @@ static struct report report_take(const struct codec_node *args)
         .asked_for_us = (int64_t)codec_as_uint(codec_at(args, BRANCH_REPORT_RETRY_AFTER_MS)) * 1000,
         .turn = (enum sm_turn)codec_as_uint(codec_at(args, BRANCH_REPORT_TURN)),
         .certainty = (enum sm_certainty)codec_as_uint(codec_at(args, BRANCH_REPORT_CERTAINTY)),
+        .work = (enum reported_work)codec_as_uint(codec_at(args, BRANCH_REPORT_WORK)),
     };
     if (codec_kind(outcome) == CODEC_UINT && codec_as_uint(outcome) != 0)
         r.outcome = (enum sm_outcome)codec_as_uint(outcome);

@@ -2,7 +2,7 @@
  * message.  Private to statemachine/.  How they move is drawn in branch.c.
  *
  *   BRANCHES  xid 0 PLAN ordinal       what to call, written once at registration
- *   BRANCHES  xid 0 PROGRESS ordinal   attempts and outcome; absent until the first report
+ *   BRANCHES  xid 0 PROGRESS ordinal   attempts, outcome and history; absent until the first report
  *   BRANCHES  xid 0 NAME name          -> ordinal
  *   BRANCHES  xid 0 EDGES ordinal      of a concurrent saga: steps before it, steps after it
  *   BRANCHES  xid 0 RESULT ordinal     the response to its action or try (result.h)
@@ -13,6 +13,7 @@
 #ifndef STATEMACHINE_BRANCH_H
 #define STATEMACHINE_BRANCH_H
 
+#include "common/codec/commands/reported_work.h"
 #include "statemachine/transactions/txn.h"
 #include "statemachine/try_options.h"
 
@@ -47,6 +48,8 @@ enum {
 };
 /* The positions of `registered_us` and `finished_us` in the first two. */
 enum { BRANCH_PLAN_TIME_AT = 1, BRANCH_PROGRESS_TIME_AT = 14 };
+/* The position of the time that follows `finished_us` in a row of progress; 0: it has none. */
+size_t branch_find_history_time(struct assent_bytes row);
 void branch_key(struct store_key *k, struct assent_bytes xid, uint8_t kind, uint32_t ordinal);
 
 /* ---- what to call: branch_plan.c ---- */
@@ -147,6 +150,30 @@ bool branch_parse_default_name(struct assent_bytes name, uint32_t *ordinal);
 
 /* ---- how far it is: branch.c ---- */
 
+/* How a compensation has ended.  Numbers are stored and never reused. */
+enum branch_undo {
+    BRANCH_UNDO_NONE = 0, /* it has not, or nothing was recorded */
+    BRANCH_UNDO_DONE = 1,
+    BRANCH_UNDO_NO_WORK = 2,
+    BRANCH_UNDO_SKIPPED = 3,
+    BRANCH_UNDO_IMPOSSIBLE = 4,
+    BRANCH_UNDO_NO_COMPENSATION = 5, /* these two are only derived */
+    BRANCH_UNDO_UNKNOWN = 6,
+    BRANCH_UNDO_NR
+};
+
+#define BRANCH_FAILURE_BYTES_MAX 500
+
+/* What outlasts an operation: history.h.  It borrows nothing. */
+struct branch_history {
+    int64_t ran_us; /* the end of its action or try; 0: unknown */
+    enum branch_undo undo;
+    enum sm_op skipped; /* an action, try or confirm that an operator has skipped; 0: none */
+    bool has_failed;
+    uint16_t failure_size;
+    uint8_t failure[BRANCH_FAILURE_BYTES_MAX];
+};
+
 struct branch_progress {
     enum branch_status status;
     uint32_t attempts;   /* calls reported */
@@ -165,15 +192,21 @@ struct branch_progress {
     bool is_out_of_turn;      /* no other step waits for its compensation: saga/wait_step.c */
     uint64_t token;           /* of the latest call of a saga's step, if that is not the first; else 0 */
     int64_t asked_for_us;     /* the wait that the last answer asked for; not stored */
+    struct branch_history history;
 };
 void branch_progress_decode(struct assent_bytes row, struct branch_progress *p);
+/* As it is stored.  False: no progress is, so that the status is 0 and only `history` may be set. */
+bool branch_progress_read(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                          struct branch_progress *p);
 /* Where nothing was reported yet, the progress is derived from the transaction. */
 void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                           const struct txn *t, const struct branch_plan *plan, struct branch_progress *p);
 void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                          const struct txn *t, const struct branch_progress *p);
-/* Nothing is known of its progress but what follows from the transaction. */
+/* Nothing is known of its progress but what follows from the transaction.  The second keeps a history. */
 void branch_progress_clear(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal);
+void branch_progress_reset(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                           const struct txn *t, const struct branch_history *history);
 bool branch_progress_kept(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal);
 /* Plan the next call of a branch, and write its progress. */
 void branch_call_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
@@ -215,6 +248,7 @@ struct report {
     int64_t asked_for_us; /* the participant asked to be left alone so long; 0: it did not */
     enum sm_turn turn;
     enum sm_certainty certainty;
+    enum reported_work work;
 };
 /* Tell that a branch moved. */
 void branch_event(struct apply *a, struct assent_bytes xid, const struct txn *t, struct assent_bytes branch,

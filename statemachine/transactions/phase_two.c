@@ -56,7 +56,10 @@ static void due_put(struct apply *a, struct assent_bytes xid, const struct txn *
         work_hold(a->txn, due_us, xid, name);
     if (due_us == phase_two_due_us(t))
         return;
-    struct branch_progress turn = {.status = branch_doing(op), .next_due_us = due_us};
+    struct branch_progress before;
+    (void)branch_progress_read(a->txn, xid, i, &before);
+    const struct branch_progress turn = {
+        .status = branch_doing(op), .next_due_us = due_us, .history = before.history};
     branch_progress_put(a->txn, xid, i, t, &turn);
 }
 

@@ -24,6 +24,7 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"
 #include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/delay.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
@@ -253,6 +254,7 @@ static void branch_skip(struct apply *a, struct assent_bytes xid, struct txn *t,
     if (a->level >= LEVEL_SKIP_FLAGGED && !database_has(&k->plan))
         k->p.outcome = TXN_OUTCOME_UNVERIFIED;
     k->p.finished_us = a->now_us;
+    history_note_skip(a, &k->p, op);
     branch_progress_put(a->txn, xid, i, t, &k->p);
 }
 

@@ -19,14 +19,15 @@
  * way is not known to have failed, the next one may have been made too (try_ahead()).
  *
  * As in the second phase the begin writes work and no branch rows: until its first report a
- * branch's progress follows from the head.  The decision takes the rows of the tries away, so
- * that the second phase starts as it does elsewhere; a row that stays says that the branch is
+ * branch's progress follows from the head.  The decision takes the progress of the tries away, so
+ * that the second phase starts as it does elsewhere; progress that stays says that the branch is
  * left alone. */
 #include <stdio.h>
 
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/work.h"
 
@@ -149,12 +150,14 @@ void try_end(struct apply *a, struct assent_bytes xid, struct txn *t, bool back)
         MARK_IF(TRY_NEVER_DUE, alone);
         MARK_IF(BACK_OVER_TRY_AHEAD, i == ahead);
         cancellable += !alone && plan.url[SM_OP_CANCEL].size > 0;
+        if (plan.url[SM_OP_TRY].size > 0)
+            history_note_run(a, &p);
         if (p.next_due_us != 0)
             work_clear(a->txn, p.next_due_us, xid, plan.name);
         if (alone)
             branch_progress_put(a->txn, xid, i, t, &left);
         else
-            branch_progress_clear(a->txn, xid, i);
+            branch_progress_reset(a->txn, xid, i, t, &p.history);
     }
     if (back)
         t->cancellable = cancellable;

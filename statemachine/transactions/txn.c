@@ -33,6 +33,7 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/delay.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/message/outbox.h"
@@ -561,6 +562,7 @@ int txn_rollback(struct apply *a)
         else
             txn_back(a, xid, &t, reason);
     }
+    history_store_failure(a, xid);
     return txn_answer(a, xid, &t);
 }
 

@@ -3,6 +3,7 @@
 #include "statemachine/shared/archive_lookup.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/result.h"
@@ -59,7 +60,7 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
 static size_t plan_size(const struct branch_plan *p)
 {
     return p->payload.size + p->headers.size + p->url[p->forward].size + p->url[p->forward + 1].size +
-           p->content.key_base64.size + p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 640 +
+           p->content.key_base64.size + p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 704 +
            (database_has(p) ? p->statements.size + DATABASE_VIEW_BYTES : 0);
 }
 
@@ -76,8 +77,7 @@ static uint32_t branches_shown(struct apply *a, struct assent_bytes xid, const s
         (void)branch_plan_load(a->txn, xid, n, &plan);
         struct branch_progress p;
         branch_progress_load(a->txn, xid, n, t, &plan, &p);
-        size +=
-            plan_size(&plan) + p.error.size + (plan.keep_result ? result_load(a->txn, xid, n).value.size : 0);
+        size += plan_size(&plan) + p.error.size + (p.error.size > 0 ? BRANCH_FAILURE_BYTES_MAX : p.history.failure_size) + (plan.keep_result ? result_load(a->txn, xid, n).value.size : 0);
         if (n > 0 && size > SHOWN_BYTES_MAX)
             break;
     }
@@ -111,9 +111,10 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     assert(there);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     bool saga = t->mode == TXN_MODE_SAGA;
+    const struct history_view history = history_make_view(t, &plan, &p);
     codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) +
                           result_branch_pairs(a->txn, xid, ordinal, &plan) + plan.is_step +
-                          content_count_pairs(&plan));
+                          content_count_pairs(&plan) + history_count_pairs(&history));
     codec_pair_text(a->out, "branch", plan.name);
     if (plan.is_step)
         codec_pair_text(a->out, "step", plan.step);
@@ -137,6 +138,7 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     wall_pair(a->wall, a->out, "nextDueUs", p.next_due_us);
     wall_pair(a->wall, a->out, "registeredUs", plan.registered_us);
     wall_pair(a->wall, a->out, "finishedUs", p.finished_us);
+    history_show(a, &history);
     uint32_t n = 0;
     struct assent_bytes name, value, headers = plan.headers;
     while (sm_work_header(&headers, &name, &value))

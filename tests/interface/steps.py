@@ -6,6 +6,7 @@ Also the signature that the sender of a message or a saga asks for.
 import hashlib
 import hmac
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -36,7 +37,7 @@ class Service:
         status, response = cls.status, cls.response
         signed = is_signed(call, "Assent-Signature", KEY)
         cls.calls.append((call.headers["Assent-Branch"], signed, json.loads(call.body), response))
-        return status, response
+        return status, response, {"Assent-Work": "none" if call.headers["Assent-Branch"] == "b" else "undone"}
 
 
 def check_callbacks(cluster, url):
@@ -46,7 +47,7 @@ def check_callbacks(cluster, url):
     assert cluster.call("POST", "/transaction/step", {"xid": "request", "branch": "a", **step})["xid"] == "order"
     cluster.call("POST", "/transaction/step", {"xid": "order", "branch": "b", "keepResult": True, **step})
     cluster.call("POST", "/transaction/branch/change", {"xid": "order", "branch": "b", "result": {"id": 1}})
-    cluster.call("POST", "/transaction/rollback", {"xid": "order"})
+    cluster.call("POST", "/transaction/rollback", {"xid": "order", "failedBranch": "b", "failure": "sold out"})
 
     error = until(lambda: cluster.call("GET", "/transaction/order")["lastError"], "the login page is an error")
     assert "not that of a step's callback" in error and "Please log in" in error, error
@@ -56,6 +57,11 @@ def check_callbacks(cluster, url):
     done = [call[:3] for call in Service.calls if call[3] == Service.response]
     assert done == [("b", True, {"payload": [7], "resultKind": "JSON", "result": {"id": 1}}), ("a", True, [7])], done
     assert KEY not in json.dumps(cluster.call("GET", "/transaction/order"))
+    history = [(branch.get("failure"), branch["undo"]) for branch in cluster.call("GET", "/transaction/order")["branches"]]
+    assert history == [(None, "UNDONE"), ("sold out", "NO_WORK")], history
+    shown = cluster.ctl("txn", "show", "order", check=True).stdout
+    lines = "  reserve", " +.*Z  ran", " +.*Z  undone", "  reserve", " +.*Z  failed", " +sold out", " +.*Z  had nothing to undo"
+    assert re.search("\n".join(lines), shown), shown
 
 
 def check_queries(cluster, url):

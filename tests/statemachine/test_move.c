@@ -245,6 +245,23 @@ static void a_saga_still_knows_its_outbox_row(void **state)
                      ASSENT_EXISTS);
 }
 
+static void a_step_keeps_its_history(void **state)
+{
+    (void)state;
+    OK(run(&a, COMMAND_SAGA_SUBMIT, "{'xid':'t','signingKey':'%032d','steps':[{'actionUrl':'http://x/1'}]}",
+           0));
+    OK(run(&a, COMMAND_BRANCH_REPORT,
+           "{'xid':'t','branch':'01','op':3,'attempt':0,'success':false,'error':'declined','outcome':2}"));
+    OK(ask(&a, QUERY_TXN, "{'xid':'t'}"));
+    const int64_t ran_us = sm_int(&a, "branches.0.ranUs");
+    assert_true(ran_us > WALL_US);
+    begin_move(&a, "");
+    finish_move(&a, "");
+    OK(ask(&b, QUERY_TXN, "{'xid':'t'}"));
+    assert_int_equal(sm_int(&b, "branches.0.ranUs"), ran_us);
+    assert_string_equal(sm_text(&b, "branches.0.failure"), "declined");
+}
+
 static void only_one_cluster_serves(void **state)
 {
     (void)state;
@@ -809,6 +826,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(repetitions_get_their_results),
         TEST(a_saga_still_knows_its_outbox_row),
+        TEST(a_step_keeps_its_history),
         TEST(only_one_cluster_serves),
         TEST(an_abandoned_move_never_opens),
         TEST(a_namespace_in_use_is_not_overwritten),

@@ -12,6 +12,7 @@ assent_test(test_acknowledge transactions/test_acknowledge.c LIBS sm_harness_in_
 assent_test(test_broker_steps transactions/test_broker_steps.c LIBS sm_harness_in_memory)
 assent_test(test_waiting transactions/test_waiting.c LIBS sm_harness_in_memory)
 assent_test(test_discards transactions/test_discards.c LIBS sm_harness_in_memory)
+assent_test(test_history transactions/test_history.c LIBS sm_harness_in_memory)
 assent_test(test_wait_step transactions/test_wait_step.c LIBS sm_harness_in_memory)
 assent_test(test_durations transactions/test_durations.c LIBS sm_harness_in_memory)
 assent_test(test_two_phase transactions/test_two_phase.c LIBS sm_harness)

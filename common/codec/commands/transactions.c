@@ -4,6 +4,7 @@
 #include "common/codec/commands/fields.h"
 #include "common/codec/commands/message_wait.h"
 #include "common/codec/commands/outbox_row.h"
+#include "common/codec/commands/reported_work.h"
 #include "common/codec/commands/sender_key.h"
 #include "common/codec/parameters.h"
 #include "common/codec/values.h"
@@ -508,6 +509,7 @@ static const struct field branch_report_fields[] = {
     [BRANCH_REPORT_CERTAINTY] = UINT("certainty", 0, 2),
     [BRANCH_REPORT_RESULT_KIND] = UINT("resultKind", 0, 5),
     [BRANCH_REPORT_RESULT] = RESULT(2 * RESULT_BYTES_MAX), /* sealed it is longer */
+    [BRANCH_REPORT_WORK] = UINT("work", SINCE(LEVEL_STEP_HISTORY), REPORTED_WORK_NONE),
     END,
 };
 static const struct field branch_reports_fields[] = {

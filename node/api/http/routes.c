@@ -139,7 +139,9 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       {"action", ANSWER_TEXT, ANSWER_MAYBE, "SUCCEEDED FAILED UNKNOWN"}, MAYBE(TIME, "acknowledgeUs"),
       JSON("payload"), MAYBE(TEXT, "payloadBase64"), MAYBE(TEXT, "keyBase64"), MAYBE(BOOL, "tombstone"),
       UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"), TIME("nextDueUs"),
-      TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS},
+      TIME("registeredUs"), TIME("finishedUs"), MAYBE(TIME, "ranUs"), MAYBE(TEXT, "failure"),
+      {"undo", ANSWER_TEXT, ANSWER_MAYBE, "UNDONE NO_WORK UNKNOWN NO_COMPENSATION SKIPPED IMPOSSIBLE"},
+      {"skipped", ANSWER_TEXT, ANSWER_MAYBE, "action try confirm"}, {"headers", ANSWER_TEXTS},
       {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
       MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"), MAYBE(TEXT, "step"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),

@@ -18,6 +18,7 @@
 #include "assent/limits.h"
 #include "assent/types.h"
 #include "common/codec/commands/all.h"
+#include "common/codec/commands/reported_work.h"
 
 #define CALLER_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 #define CALLER_BODY_KEPT       4100               /* bytes of an answer that are kept for the error text */
@@ -139,6 +140,8 @@ bool caller_sent(const struct caller_call *call);
 /* During `cb`: seconds after which the answer wants to be asked again (Retry-After, RFC 9110
  * 10.2.3, as a number or a date); 0: it does not say. */
 uint64_t caller_retry_after_s(const struct caller_call *call);
+/* During `cb`: the header Assent-Work. */
+enum reported_work caller_get_work(const struct caller_call *call);
 /* During `cb`, of a call by gRPC: its status (grpc_wire.h), and what was said with it; -1: the
  * answer has none. */
 int caller_grpc_status(const struct caller_call *call, const char **message);

@@ -84,6 +84,11 @@ int caller_grpc_status(const struct caller_call *call, const char **message)
     return r->has_grpc_status ? r->grpc_status : -1;
 }
 
+enum reported_work caller_get_work(const struct caller_call *call)
+{
+    return call->response->work;
+}
+
 uint64_t caller_retry_after_s(const struct caller_call *call)
 {
     return call->response->retry_after_s;

@@ -87,6 +87,13 @@ static void read_content_type(struct caller_response *r, struct assent_bytes val
     r->is_text = call_outcome_is_text_type(value);
 }
 
+static enum reported_work read_work(struct assent_bytes value)
+{
+    if (bytes_equal(value, bytes_of("undone")))
+        return REPORTED_WORK_UNDONE;
+    return bytes_equal(value, bytes_of("none")) ? REPORTED_WORK_NONE : REPORTED_WORK_UNKNOWN;
+}
+
 void response_add_header(struct caller_response *r, struct assent_bytes name, struct assent_bytes value)
 {
     value = bytes_trimmed(value);
@@ -104,6 +111,8 @@ void response_add_header(struct caller_response *r, struct assent_bytes name, st
         r->grpc_coding = decoder_add_codings(r->grpc_coding, value);
     else if (header_is(name, "Retry-After"))
         r->retry_after_s = read_retry_after(value);
+    else if (header_is(name, "Assent-Work"))
+        r->work = read_work(value);
     else if (header_is(name, "Content-Type"))
         read_content_type(r, value);
     else if (header_is(name, "Location") && r->location == NULL)

@@ -15,6 +15,7 @@ struct caller_response {
     int status;
     char failure[RESPONSE_FAILURE_BYTES]; /* why there is no complete response; empty: there is one */
     uint64_t retry_after_s;
+    enum reported_work work;
     char *location;     /* NULL: none */
     char *grpc_message; /* likewise */
     int grpc_status;    /* counts only with `has_grpc_status` */

@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #include "common/mark.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/shrink.h"
 
@@ -81,6 +82,7 @@ void contradiction_record(struct apply *a, struct txn *t, const struct acknowled
     if (is_late) {
         p->action = SM_OUTCOME_SUCCESS;
         p->is_late = true;
+        history_note_late_success(a, p);
     }
     p->outcome = found.outcome > p->outcome ? found.outcome : p->outcome;
     branch_progress_put(a->txn, ack->xid, i, t, p);

@@ -31,6 +31,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/broker.h"
 #include "statemachine/transactions/message/outbox_start.h"
 #include "statemachine/transactions/nest.h"
@@ -85,6 +86,10 @@ static bool step_begin(struct apply *a, struct assent_bytes xid, struct txn *t, 
     const bool call = plan.url[op].size > 0 && early == 0 && !has_nothing_to_undo;
     const bool due = call && t->status != TXN_SUSPENDED;
     assert(p.waiting == 0);
+    if (op == SM_OP_COMPENSATE)
+        history_note_run(a, &p);
+    if (has_nothing_to_undo)
+        history_note_undo(a, &p, BRANCH_UNDO_NO_WORK);
     branch_move(&p, branch_doing(op));
     p.attempts = p.errors = p.ongoing = 0;
     p.next_due_us = due ? a->now_us : 0;

@@ -12,6 +12,7 @@
  * come. */
 #include <stdio.h>
 
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 
@@ -69,6 +70,7 @@ void wait_step_take_late_success(struct apply *a, struct txn *t, const struct ac
         t->pending++;
     }
     p->action = SM_OUTCOME_SUCCESS;
+    history_note_late_success(a, p);
     if (has_no_turn && t->status != TXN_SUSPENDED)
         branch_call_again(a, ack->xid, t, i, ack->branch, p, SM_OP_COMPENSATE, a->now_us);
     else

@@ -135,6 +135,7 @@ static const struct {
     {COMMAND_BRANCH_REPORT, "{'xid':'x','branch':'b','op':1,'attempt':0,'success':true,'certainty':1}"},
     {COMMAND_BRANCH_REPORT,
      "{'xid':'x','branch':'b','op':3,'attempt':0,'success':true,'resultKind':1,'result':[1]}"},
+    {COMMAND_BRANCH_REPORT, "{'xid':'x','branch':'b','op':2,'attempt':0,'success':true,'work':1}"},
     {COMMAND_SAGA_SUBMIT,
      "{'xid':'x','mode':'SAGA','businessType':'bt','businessKey':'bk','timeoutMs':60000,'retryBaseMs':100,"
      "'retryCapMs':10000,'owner':'o','traceparent':'t','customData':{'a':[1]},'steps':[{'branch':'b',"
