@@ -1,19 +1,26 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { readContext, runInContext } from "./context.js";
-import { CALLER_NAME, type Core } from "./core.js";
-import { hasCode, OutcomeUnknown, RolledBack } from "./errors.js";
-import { Local, type RowKey, STATE } from "./local.js";
-import { drawHex, drawId } from "./signature.js";
-import { checkLocation, type Location } from "./table.js";
-import { Transaction } from "./transaction.js";
+import { CALLER_NAME, type Core, NEEDS_URL } from "./core.js";
+import { type Isolation, readText } from "./database.js";
+import { describe, EndedByWork, hasCode, OutcomeUnknown, RolledBack } from "./errors.js";
+import { Local, type RowKey, STATE, WHERE_KEY } from "./local.js";
+import { drawHex, drawId, signQuery } from "./signature.js";
+import { checkLocation, describeCallerRow, type Location } from "./table.js";
+import { type Announcement, shortenFailure, Transaction } from "./transaction.js";
 
 const CONFIRM_WAIT_MS = 10_000;
+const CONCLUSION_MS = 60_000;
 const COMPENSATION_WAIT_MS = 5000;
+const MIN_ROLLBACK_WAIT_MS = 1000;
 
 export interface TransactionOptions {
   /** The text by which operators find the transaction, such as the number of an order. */
   businessKey?: string;
   /** The time after which a transaction with steps is rolled back. By default that is a minute after its first step. */
   timeoutMs?: number;
+  /** By default it is that of the pool. */
+  isolation?: Isolation;
 }
 
 /** Finds the caller's row, or bars it. Returns whether it has committed. */
@@ -25,125 +32,215 @@ export function queryCaller<Tx>(core: Core<Tx>, key: RowKey, theirs: Location): 
   });
 }
 
+function announceQuery<Tx>(core: Core<Tx>, { xid, branch }: RowKey, here: Location): Announcement {
+  const { url, signingKey } = core.describeCallback(CALLER_NAME, branch);
+  return {
+    fields: { callerBranch: branch, queryUrl: url, querySigningKey: signingKey, queryPayload: here },
+    formatHeader(): string {
+      const form = new URLSearchParams({ branch, url, payload: JSON.stringify(here) }).toString();
+      return `${form},v1=${signQuery(core.client.settings.keys[0] ?? "", xid, form)}`;
+    },
+  };
+}
+
+/** Whether the database has certainly refused a commit: for a constraint, a conflict or an earlier failure. */
+function isRefusedCommit(error: unknown): boolean {
+  const { code, errno } = Object(error) as { code?: unknown; errno?: number };
+  const isRefused = /^(23...|25P02|4000[12]|40P01|P0001|P20(02|03|34))$/.test(String(code)) || errno === 1213;
+  return isRefused || describe(error).startsWith("PostgreSQL has rolled back");
+}
+
 /** A local transaction whose commit decides a global one. */
 class Caller<Tx> {
   readonly #key: RowKey;
+  /** The number of steps and requests that a rollback to a savepoint could follow. */
+  #marks = 0;
+  /** Where the query will look for the row, once that is certain to be written. */
+  #here: Location | undefined;
 
   constructor(
     private readonly core: Core<Tx>,
     private readonly transaction: Transaction,
     private readonly local: Local<Tx>,
+    /** The location, if it was known before the transaction's snapshot. */
+    private readonly known: Location | undefined,
   ) {
     this.#key = { xid: transaction.xid, branch: `caller-${drawHex(16)}` };
+    local.transaction = transaction;
+    transaction.afterWork = (): Promise<unknown> | undefined => this.#markWork();
+    if (known && core.isReachable && transaction.cluster === core.client)
+      transaction.announcement = announceQuery(core, this.#key, known);
   }
 
-  async run<T>(work: (tx: Tx) => Promise<T>): Promise<T> {
+  /** Counts a step or request in a row. A rollback to a savepoint around it takes that count back, and a release not. */
+  #markWork(): Promise<unknown> | undefined {
+    const { local } = this;
+    if (!local.watch.hasSavepoint) return undefined;
+    this.#marks++;
+    return local.enqueue(async () => {
+      await this.core.table.locate();
+      await local.put({ xid: this.#key.xid, branch: "!work" }, STATE.confirmed);
+    });
+  }
+
+  async run<T>(work: (local: Local<Tx>) => Promise<T>): Promise<T> {
     const { transaction, local } = this;
-    let result: T, here: Location | undefined;
+    let result: T;
     try {
-      // After a deadlock, MySQL goes on with another transaction, which lacks the savepoint.
-      if (!local.isPostgresql) await local.query("savepoint assent_caller");
-      result = await runInContext({ transaction, local }, () => work(local.tx));
+      result = await runInContext({ transaction, local, isExplicit: false }, () => work(local));
       transaction.end();
-      await transaction.claimRequests();
+      if (!transaction.failure && transaction.unvoted.size > 0) await transaction.claimRequests();
       if (transaction.failure) throw transaction.failure.cause;
-      await local.prepareCommit();
-      if (transaction.mayHaveBegun) {
-        if (!local.isPostgresql) await local.query("release savepoint assent_caller");
-        here = await this.core.prepareCallbacks();
-        await local.put(this.#key, STATE.done); // before the delegation, so that an early query waits for its lock
-      }
+      await (transaction.needsRow ? this.#prepareRow() : local.prepareCommit());
     } catch (error) {
       throw await this.#rollBack(error);
     }
-    await (here ? this.#decide(here) : local.commit());
+    await local.commit().catch((error: unknown) => this.#recover(error));
+    // The first callers record the cluster in their own transactions, and so take turns.
+    if (this.#here && transaction.cluster === this.core.client) void this.core.track(this.core.table.recordCluster());
+    if (transaction.hasBegun) await this.#conclude();
     return result;
   }
 
-  /** For a transaction whose row cannot commit. If the cluster is not told, its timeout does the same. */
+  /** Does all that must precede the commit of a transaction that may have steps. */
+  async #prepareRow(): Promise<void> {
+    const { core, transaction, local } = this;
+    if (transaction.hasBegun && performance.now() > (transaction.deadline ?? Infinity))
+      throw new Error("the transaction's timeout has passed");
+    if (this.#marks > 0) {
+      await local.prove({
+        statement: `delete from assent_branch ${WHERE_KEY} and calls = ?`,
+        values: [this.#key.xid, "!work", this.#marks],
+        failure: "the transaction has rolled back to a savepoint around a step",
+      });
+    }
+    if (!core.hasCallbacks || (!transaction.hasBegun && (await this.#isReadOnly()))) {
+      if (transaction.hasBegun || (await transaction.askIfBegun()))
+        throw new TypeError(core.hasCallbacks ? "a read-only transaction cannot have steps" : NEEDS_URL);
+      return local.prepareCommit();
+    }
+    const here = await core.table.locate();
+    if (transaction.cluster === core.client) await core.table.recordClusterWithin(local);
+    const row = describeCallerRow(local.isPostgresql, this.#key, this.known);
+    if (transaction.isConfirmed) local.proof = row;
+    await local.prepareCommit();
+    if (!transaction.isConfirmed) {
+      await local.prove(row); // before the delegation, so that an early query waits for its lock
+      await this.#delegate(here);
+    }
+    this.#here = here;
+  }
+
+  /** On PostgreSQL, a failed insert would abort the transaction. MariaDB and MySQL have no setting that tells. */
+  async #isReadOnly(): Promise<boolean> {
+    const { local } = this;
+    if (local.isPostgresql)
+      return readText((await local.readRow("select current_setting('transaction_read_only') as flag"))?.flag) === "on";
+    return local.query("delete from assent_branch where false").then(
+      () => false,
+      (error: unknown) => /read.only/i.test(describe(error)) || !this.known,
+    );
+  }
+
+  async #delegate(here: Location): Promise<void> {
+    const { transaction, core } = this;
+    const { url, signingKey } = core.describeCallback(CALLER_NAME, this.#key.branch);
+    const incarnation = transaction.incarnation || undefined;
+    const body = { ...this.#key, incarnation, queryUrl: url, signingKey, payload: here };
+    const delegation = await transaction
+      .request<{ status: string; hasConfirms?: boolean }>("POST", "/transaction/delegate", body)
+      .catch((error: unknown) => {
+        if (transaction.hasBegun || !hasCode(error, "TXN_NOT_FOUND")) throw error;
+      });
+    if (!core.isReachable) core.wakeProbe?.();
+    if (!delegation) return;
+    transaction.noteBegin();
+    transaction.hasConfirms ||= delegation.hasConfirms === true;
+    if (delegation.status !== "PREPARING") throw new Error("the cluster has rolled the transaction back");
+  }
+
+  /** Returns only if the transaction has committed in spite of the error. */
+  async #recover(error: unknown): Promise<void> {
+    const hasCommitted = this.#here
+      ? await queryCaller(this.core, this.#key, this.#here).catch(() => undefined)
+      : undefined;
+    if (hasCommitted) return;
+    if (hasCommitted === false || isRefusedCommit(error)) throw await this.#rollBack(error);
+    throw new OutcomeUnknown(error, this.#key.xid);
+  }
+
+  /** A failure rarely matters, since the cluster then queries the row. */
+  async #conclude(): Promise<void> {
+    const { cluster, hasConfirms } = this.transaction;
+    const [path, body] = ["/transaction/conclude", { ...this.#key, committed: true }];
+    const concludeLater = (): void =>
+      void this.core.track(cluster.request("POST", path, body, { purpose: "background", timeoutMs: CONCLUSION_MS }));
+    if (!hasConfirms) return concludeLater();
+    await cluster.request("POST", path, body, { purpose: "transaction", waitMs: CONFIRM_WAIT_MS }).catch(concludeLater);
+  }
+
+  /** For a transaction whose row cannot commit. */
   async #rollBack(cause: unknown): Promise<Error> {
     const { transaction } = this;
-    const { xid, isHeuristic } = transaction;
     transaction.fail(cause);
     transaction.end();
     await this.local.rollback();
-    await transaction.claimRequests();
+    transaction.isHeuristic ||= cause instanceof EndedByWork;
     if (transaction.mayHaveBegun) {
-      const body = { xid, reason: "the caller has failed", outcome: isHeuristic ? "HEURISTIC" : undefined };
-      await transaction.cluster
-        .request("POST", "/transaction/rollback", body, { waitMs: COMPENSATION_WAIT_MS })
-        .catch((error: unknown) => {
-          if (!hasCode(error, "TXN_NOT_FOUND"))
-            this.core.client.settings.log(`assent: the rollback of ${xid} is left to the cluster`, error);
-        });
+      const wait = new AbortController();
+      const limit = sleep(Math.max(transaction.countRemainingMs(), MIN_ROLLBACK_WAIT_MS), undefined, wait);
+      await Promise.race([this.core.track(this.#reportRollback()), limit]);
+      wait.abort();
     }
-    return isHeuristic ? new OutcomeUnknown(cause, xid) : new RolledBack(cause);
+    return transaction.isHeuristic
+      ? new OutcomeUnknown(cause, transaction.xid)
+      : new RolledBack(cause, transaction.xid);
   }
 
-  /** Returns the error, which rarely matters, since the cluster then queries the row. */
-  #conclude(committed: boolean, waitMs: number): Promise<unknown> {
-    const request = this.transaction.cluster.request(
-      "POST",
-      "/transaction/conclude",
-      { ...this.#key, committed },
-      { waitMs },
-    );
-    return request.then(
-      () => undefined,
-      (error: unknown) => error,
-    );
-  }
-
-  async #concludeRollback(cause: unknown): Promise<Error> {
-    await this.local.rollback();
-    const isDelegated = !hasCode(await this.#conclude(false, COMPENSATION_WAIT_MS), "CONFLICT");
-    return isDelegated ? new RolledBack(cause) : this.#rollBack(cause);
-  }
-
-  async #decide(here: Location): Promise<void> {
-    const { cluster, incarnation, xid } = this.transaction;
-    const { url, signingKey } = this.core.describeCallback(CALLER_NAME, this.#key.branch);
-    let delegation: { status: string; hasConfirms?: boolean };
-    try {
-      delegation = await cluster.request("POST", "/transaction/delegate", {
-        ...this.#key,
-        incarnation,
-        queryUrl: url,
-        signingKey,
-        payload: here,
+  /** If the cluster is not told, its timeout does the same. */
+  async #reportRollback(): Promise<void> {
+    const { transaction } = this;
+    await transaction.prepareRollback();
+    const { xid, isHeuristic, failedStep } = transaction;
+    const body = {
+      xid,
+      reason: "the caller has failed",
+      callerBranch: this.#key.branch,
+      outcome: isHeuristic ? "HEURISTIC" : undefined,
+      failedBranch: failedStep?.branch,
+      failure: (failedStep && shortenFailure(failedStep.message)) || undefined,
+    };
+    await transaction
+      .request("POST", "/transaction/rollback", body, { waitMs: COMPENSATION_WAIT_MS })
+      .catch((error: unknown) => {
+        if (!hasCode(error, "TXN_NOT_FOUND"))
+          this.core.client.settings.log(`assent: the rollback of ${xid} is left to the cluster`, error);
       });
-      if (delegation.status !== "PREPARING") throw new Error("the cluster has rolled the transaction back");
-    } catch (error) {
-      throw await this.#concludeRollback(error);
-    }
-    try {
-      await this.local.commit();
-    } catch (error) {
-      const hasCommitted = await queryCaller(this.core, this.#key, here).catch(() => undefined);
-      if (hasCommitted === undefined) throw new OutcomeUnknown(error, xid);
-      if (!hasCommitted) throw await this.#concludeRollback(error);
-    }
-    if (delegation.hasConfirms) await this.#conclude(true, CONFIRM_WAIT_MS);
-    else this.core.runInBackground(this.#conclude(true, 0));
   }
 }
 
+/** `work` must call the application's function through `Local.lend()`. */
 export async function runCaller<Tx, T>(
   core: Core<Tx>,
-  work: (tx: Tx) => Promise<T>,
+  work: (local: Local<Tx>) => Promise<T>,
   options: TransactionOptions,
 ): Promise<T> {
-  const outer = readContext(); // a timer or a listener keeps the context of a transaction that has ended
-  if (outer.transaction?.isEnded === false || outer.local?.isOpen) {
-    throw new Error("transaction() cannot run within another transaction, a joined request, a step or a consumer");
-  }
   const transaction = new Transaction(core.chooseCluster(), drawId("tx-"));
   const { application } = core.client.settings;
   if (application) transaction.labels.set("owner", application);
   if (options.businessKey) transaction.labels.set("businessKey", options.businessKey);
   if (options.timeoutMs) transaction.deadline = performance.now() + options.timeoutMs;
-  const local = await Local.begin(core.database, "callers").catch((error: unknown) => {
-    throw new RolledBack(error);
+  await core.prepareCallers();
+  const known = core.table.knownLocation;
+  const local = await Local.begin(core.database, "callers", options.isolation).catch((error: unknown) => {
+    throw new RolledBack(error, transaction.xid);
   });
-  return new Caller(core, transaction, local).run(work);
+  return new Caller(core, transaction, local, known).run(work);
+}
+
+export function checkNotNested(): void {
+  const outer = readContext(); // a timer or a listener keeps the context of a transaction that has ended
+  if (outer.transaction?.isEnded === false || outer.local?.isOpen) {
+    throw new Error("transaction() cannot run within another transaction, a joined request, a step or a consumer");
+  }
 }

@@ -1,15 +1,19 @@
 import { randomUUID } from "node:crypto";
-import http from "node:http";
-import https from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Batcher, encodeBatch, type Member } from "./batch.js";
 import { type Config, completeConfig, type Settings } from "./config.js";
 import { Once } from "./context.js";
 import { AssentError, describe, OutcomeUnknown } from "./errors.js";
+import { InDoubt, Nodes, type Reply } from "./exchange.js";
+import { drawId, signPlan } from "./signature.js";
 
 const TIMEOUT_MS = 15_000;
 const IDENTITY_MS = 1000;
-const MAX_PAUSE_MS = 1000;
+const OUTAGE_ATTEMPT_MS = 1000;
+const MAX_PAUSE_MS = 500;
+const MAX_SHARED_BYTES = 16 * 1024;
+const SHARED_PATHS = ["/transaction/step", "/transaction/conclude", "/transaction/rollback"];
 const NOT_RUN = [429, 503, 507];
 /** These refusals are stored, so they also answer for earlier attempts of the request. */
 const STORED = [404, 409, 422];
@@ -22,9 +26,19 @@ export interface RequestOptions {
   timeoutMs?: number;
 }
 
+export interface OwnOptions extends RequestOptions {
+  /**
+   * Who waits for the request. That of a "transaction" fails at once in an outage. One in the "background" may wait for
+   * a batch, and its repetitions do not keep the process alive. A "probe" tries each node once.
+   */
+  purpose?: "transaction" | "background" | "probe";
+  /** The value of `performance.now()` at which the caller stops waiting. */
+  deadline?: number | undefined;
+}
+
 /** A `Client`, or the simulation of `checkSteps()`. */
 export interface Cluster {
-  request<T = Fields>(method: string, path: string, body?: object, options?: RequestOptions): Promise<T>;
+  request<T = Fields>(method: string, path: string, body?: object, options?: OwnOptions): Promise<T>;
 }
 
 /** A saga whose steps the cluster calls. The manual's page on sagas explains the fields, and lists further ones. */
@@ -55,26 +69,10 @@ export interface Acknowledgement {
   token?: number;
 }
 
-interface Response {
-  status: number;
-  headers: http.IncomingHttpHeaders;
-  text: string;
-}
-
-/** An attempt has failed, but the node may have run the request. */
-class InDoubt extends Error {}
-
-function parseResponse<T>({ status, text }: Response): T {
-  let envelope:
-    { success?: boolean; data?: T; error?: { code: string; message: string; retryable?: boolean } } | undefined;
-  try {
-    envelope = JSON.parse(text) as typeof envelope;
-  } catch {
-    // A proxy may have forwarded the request.
-  }
-  if (envelope?.success === true) return envelope.data as T;
-  if (!envelope?.error?.code) throw new InDoubt(`HTTP ${status} without a response of assent`);
-  const { code, message, retryable } = envelope.error;
+function readData<T>({ status, success, data, error }: Reply): T {
+  if (success === true) return data as T;
+  if (!error?.code) throw new InDoubt(`HTTP ${status} without a response of assent`);
+  const { code, message, retryable } = error;
   const hasNotRun = NOT_RUN.includes(status) || code === "FOREIGN";
   if (!hasNotRun && status >= 500 && status !== 501) throw new InDoubt(`${code}: ${message}`);
   throw new AssentError(code, message, !hasNotRun, retryable === true);
@@ -83,58 +81,17 @@ function parseResponse<T>({ status, text }: Response): T {
 /** Sends requests to the nodes of one cluster. */
 export class Client implements Cluster {
   readonly settings: Settings;
-  readonly #agents: Record<"http:" | "https:", http.Agent>;
+  readonly #nodes: Nodes;
+  readonly #batcher = new Batcher((members) => this.#sendBatch(members));
   readonly #identity = new Once<string>();
   #generation: string | undefined;
   #turn = 0; // counts the changes of the node
+  #isClosing = false;
 
   /** Checks the settings, and makes no request. */
   constructor(config: Config = {}) {
     this.settings = completeConfig(config);
-    const options = { keepAlive: true, timeout: 5000 };
-    this.#agents = {
-      "http:": new http.Agent(options),
-      "https:": new https.Agent({ ...options, ...this.settings.tls }),
-    };
-  }
-
-  #exchange(
-    url: string,
-    method: string,
-    headers: http.OutgoingHttpHeaders,
-    body: string | undefined,
-    limitMs: number,
-  ): Promise<Response> {
-    const protocol = url.startsWith("https:") ? "https:" : "http:";
-    return new Promise((resolve, reject) => {
-      const request = (protocol === "https:" ? https : http).request(url, {
-        method,
-        headers,
-        agent: this.#agents[protocol],
-      });
-      const timer = setTimeout(
-        () => request.destroy(new Error(`no response within ${Math.round(limitMs)} ms`)),
-        limitMs,
-      );
-      let isSent = false;
-      const fail = (error: Error): void => {
-        reject(isSent ? new InDoubt(error.message) : new AssentError("UNREACHABLE", `${url}: ${error.message}`, false));
-      };
-      request.on("socket", (socket) => {
-        isSent = request.reusedSocket || !socket.connecting;
-        if (!isSent) socket.once(protocol === "https:" ? "secureConnect" : "connect", () => (isSent = true));
-      });
-      request.on("error", fail).on("close", () => clearTimeout(timer));
-      request.on("response", (response) => {
-        let text = "";
-        response
-          .setEncoding("utf8")
-          .on("data", (chunk: string) => (text += chunk))
-          .on("error", fail);
-        response.on("end", () => resolve({ status: response.statusCode ?? 0, headers: response.headers, text }));
-      });
-      request.end(body);
-    });
+    this.#nodes = new Nodes(this.settings);
   }
 
   /** The identity on which the endpoints agree. */
@@ -143,10 +100,10 @@ export class Client implements Cluster {
       const { clusterIdentity, endpoints } = this.settings;
       if (clusterIdentity) return clusterIdentity;
       const found = new Set<string>();
-      const questions = endpoints.map(async (endpoint) => {
-        const identity = (await this.#exchange(`${endpoint}/livez`, "GET", {}, undefined, TIMEOUT_MS / 3)).headers[
-          "assent-cluster"
-        ];
+      const limitMs = this.#nodes.isDown ? OUTAGE_ATTEMPT_MS : TIMEOUT_MS / 3;
+      const questions = endpoints.map(async (_, node) => {
+        const { headers } = await this.#nodes.exchange(node, "GET", "/livez", {}, undefined, limitMs);
+        const identity = headers?.["assent-cluster"];
         if (typeof identity !== "string" || identity === "unknown") throw new Error("the node has no identity yet");
         found.add(identity);
       });
@@ -159,42 +116,67 @@ export class Client implements Cluster {
     });
   }
 
-  #buildHeaders(): Record<string, string> {
-    const { token, namespace, application, injectTrace } = this.settings;
-    const headers: Record<string, string> = { "content-type": "application/json", "idempotency-key": randomUUID() };
+  /** Adds the headers that all requests have to `own`, and makes one attempt at the present node. */
+  async #attempt(
+    method: string,
+    target: string,
+    own: object,
+    body: string | undefined,
+    limitMs: number,
+  ): Promise<Reply> {
+    const { token, namespace, application, endpoints } = this.settings;
+    const headers: Record<string, string> = { ...own, "content-type": "application/json" };
     const encode = (text: string): string => Buffer.from(text).toString("latin1"); // as which Node.js writes headers
     if (token) headers.authorization = `Bearer ${token}`;
     if (namespace) headers["x-assent-namespace"] = encode(namespace);
     if (application) headers["assent-application"] = encode(application);
-    injectTrace(headers);
-    return headers;
+    headers["assent-cluster"] = await this.readIdentity();
+    const node = this.#turn % endpoints.length;
+    const reply = await this.#nodes.exchange(node, method, `/api/v1${target}`, headers, body, limitMs);
+    if (reply.status === 200) this.#generation = reply.headers?.["assent-cluster-generation"]?.toString();
+    return reply;
+  }
+
+  async #sendBatch(members: Member[]): Promise<Reply[]> {
+    const [first, second] = members as [Member, Member?];
+    if (!second) return [await this.#attempt("POST", first.path, first.headers, first.body, first.limitMs)];
+    const limitMs = Math.max(...members.map((member) => member.limitMs));
+    const reply = await this.#attempt("POST", "/batch", {}, encodeBatch(members), limitMs);
+    // A refusal of the batch says nothing about a member, which is then repeated alone.
+    if (reply.error?.code && reply.status < 500) throw new AssentError(reply.error.code, reply.error.message, false);
+    const { responses } = readData<{ responses?: Reply[] }>(reply);
+    if (responses?.length !== members.length) throw new InDoubt("the response to a batch is incomplete");
+    return responses;
   }
 
   /**
    * Sends any request of the HTTP API, whose path is below /api/v1, and returns the response's data. Throws
    * `AssentError`, or `OutcomeUnknown` if the request may have run.
    */
-  async request<T = Fields>(method: string, path: string, body?: object, options: RequestOptions = {}): Promise<T> {
-    const { endpoints } = this.settings;
+  async request<T = Fields>(method: string, path: string, body?: object, options: OwnOptions = {}): Promise<T> {
+    const { endpoints, injectTrace } = this.settings;
     if (endpoints.length === 0) throw new TypeError("no node is given: set ASSENT_ENDPOINTS");
-    const { waitMs = 0, timeoutMs = TIMEOUT_MS } = options;
-    const target = `/api/v1${path}${waitMs ? `?waitMs=${waitMs}` : ""}`;
-    const [headers, encoded, deadline] = [
-      this.#buildHeaders(),
-      JSON.stringify(body),
-      performance.now() + timeoutMs + waitMs,
-    ];
+    const { waitMs = 0, timeoutMs = TIMEOUT_MS, purpose } = options;
+    const deadline = Math.min(performance.now() + timeoutMs + waitMs, options.deadline ?? Infinity);
+    const target = waitMs ? `${path}?waitMs=${waitMs}` : path;
+    const encoded = JSON.stringify(body) as string | undefined;
+    const headers: Record<string, string> = { "idempotency-key": randomUUID() };
+    injectTrace(headers);
+    const mayShare = purpose && SHARED_PATHS.includes(target) && Buffer.byteLength(encoded ?? "") <= MAX_SHARED_BYTES;
+    const failsInOutage = (): boolean => (purpose === "transaction" || this.#isClosing) && this.#nodes.isDown;
+    const attemptMs = (purpose === "background" ? TIMEOUT_MS : timeoutMs) / 3 + waitMs; // a step may share that attempt
     let isInDoubt = false;
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-      const [turn, generation] = [this.#turn, this.#generation];
+    for (let attempts = 1; ; attempts++) {
+      const [turn, generation, isHurried] = [this.#turn, this.#generation, failsInOutage()];
+      const limitMs = Math.max(Math.min(isHurried ? OUTAGE_ATTEMPT_MS : attemptMs, deadline - performance.now()), 1);
+      const pauseMs = Math.min(2 ** (attempts - 1), MAX_PAUSE_MS);
       let status = 0;
       try {
-        headers["assent-cluster"] = await this.readIdentity();
-        const url = `${endpoints[turn % endpoints.length]}${target}`;
-        const response = await this.#exchange(url, method, headers, encoded, timeoutMs / 3 + waitMs);
-        status = response.status;
-        if (status === 200) this.#generation = response.headers["assent-cluster-generation"]?.toString();
-        return parseResponse<T>(response);
+        const reply = await (mayShare && attempts === 1 && !isHurried
+          ? this.#batcher.add({ path, body: encoded ?? "", headers, limitMs }, purpose !== "background")
+          : this.#attempt(method, target, headers, encoded, limitMs));
+        status = reply.status;
+        return readData<T>(reply);
       } catch (error) {
         if (!(error instanceof InDoubt || (error instanceof AssentError && !error.isFinal))) {
           throw isInDoubt && !STORED.includes(status) ? new OutcomeUnknown(error) : error;
@@ -204,18 +186,22 @@ export class Client implements Cluster {
           if (generation) headers["assent-cluster-generation"] = generation;
         }
         if (this.#turn === turn) this.#turn++;
-        if (performance.now() + pauseMs >= deadline) {
+        const hasTriedAll = attempts >= endpoints.length && (purpose === "probe" || failsInOutage());
+        if (hasTriedAll || performance.now() + pauseMs >= deadline) {
           if (isInDoubt) throw new OutcomeUnknown(error);
           throw error instanceof InDoubt ? new AssentError("UNREACHABLE", describe(error), false) : error;
         }
       }
-      await sleep(pauseMs);
+      if (!failsInOutage())
+        await sleep(pauseMs, undefined, { ref: purpose !== "background" || attempts < endpoints.length });
     }
   }
 
-  /** Starts a saga, and waits up to `waitMs` for its end. */
-  submit(plan: Plan, waitMs = 0): Promise<State> {
-    return this.request("POST", "/transaction/saga", plan, { waitMs });
+  /** Starts a saga, and waits up to `waitMs` for its end. With a propagation key, its HTTP calls are signed. */
+  async submit(plan: Plan, waitMs = 0): Promise<State> {
+    const xid = typeof plan.xid === "string" && plan.xid ? plan.xid : drawId("saga-");
+    const signed = signPlan(this.settings.keys, xid, plan);
+    return this.request<State>("POST", "/transaction/saga", signed === plan ? plan : { ...signed, xid }, { waitMs });
   }
 
   /** Lets a saga go on. */
@@ -223,7 +209,17 @@ export class Client implements Cluster {
     return this.request("POST", "/transaction/acknowledge", acknowledgement);
   }
 
-  closeConnections(): void {
-    for (const agent of Object.values(this.#agents)) agent.destroy();
+  /** Returns the state of a transaction, and waits up to `waitMs` for its end. An unknown xid has `TXN_NOT_FOUND`. */
+  readStatus(xid: string, waitMs = 0): Promise<State> {
+    return this.request("GET", `/transaction/status/${encodeURIComponent(xid)}`, undefined, { waitMs });
+  }
+
+  /** Closes the connections, once `pending` has ended. Until then, no request outlasts an outage. */
+  async closeConnections(pending?: Promise<unknown>): Promise<void> {
+    this.#isClosing = true;
+    const keepAlive = setInterval(() => undefined, TIMEOUT_MS); // the pauses in the background do not
+    await pending?.catch(() => undefined);
+    clearInterval(keepAlive);
+    this.#nodes.close();
   }
 }

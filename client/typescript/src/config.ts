@@ -68,7 +68,7 @@ export function completeConfig(config: Config): Settings {
     throw new TypeError(`each key of ASSENT_PROPAGATION_KEY needs ${MIN_KEY_LENGTH} characters`);
   }
   const url = config.url ?? readVariable("ASSENT_SERVICE_URL");
-  return {
+  const settings = {
     endpoints,
     tls,
     token,
@@ -81,4 +81,6 @@ export function completeConfig(config: Config): Settings {
     injectTrace: config.injectTrace ?? injectReceivedTrace,
     log: config.log ?? console.error,
   };
+  const hidden = { enumerable: false }; // so that printing the settings shows no secret
+  return Object.defineProperties(settings, { tls: hidden, token: hidden, keys: hidden });
 }

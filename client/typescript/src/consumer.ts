@@ -1,24 +1,22 @@
 import type { IncomingHttpHeaders } from "node:http";
 
-import { readId } from "./callback.js";
-import type { Acknowledgement } from "./client.js";
+import { runCaller, type TransactionOptions } from "./caller.js";
+import type { Acknowledgement, Fields } from "./client.js";
+import { readContext } from "./context.js";
 import type { Core } from "./core.js";
-import { AssentError, hasCode, Refused } from "./errors.js";
-import { Local, type RowKey, STATE, WHERE_KEY } from "./local.js";
+import { AssentError, hasCode, Refused, RolledBack } from "./errors.js";
+import { type Outcome, runAction, runCall, type StepHandlers } from "./guard.js";
+import { describeFinish, Local, STATE } from "./local.js";
 import { isName } from "./outbox.js";
-import { readHeader } from "./signature.js";
-import { type Callback, copyResult } from "./step.js";
+import { readHeader, readId } from "./signature.js";
 
 /** The headers of a broker's message, whose values may be texts or Buffers. */
 export type MessageHeaders = Record<string, unknown> | undefined;
 
-export interface StepHandlers<Tx, A, R> {
-  /** It declines by throwing `Refused`. */
-  action: (tx: Tx, payload: A) => Promise<R>;
-  compensate: Callback<Tx, A, R>;
+export interface ConsumeOptions extends TransactionOptions {
+  /** How long the broker may repeat a message. Its record is deleted after that time, and by default never. */
+  keepSeconds?: number;
 }
-
-type Outcome = Pick<Acknowledgement, "outcome" | "result" | "error" | "token">;
 
 function normalizeHeaders(headers: MessageHeaders): IncomingHttpHeaders {
   const present = Object.entries(headers ?? {}).filter(([, value]) => value !== null && value !== undefined);
@@ -30,6 +28,7 @@ export async function consumeMessage<Tx>(
   consumer: string,
   given: MessageHeaders,
   work: (tx: Tx) => Promise<unknown>,
+  options: ConsumeOptions,
 ): Promise<void> {
   const headers = normalizeHeaders(given);
   const key = { xid: readHeader(headers, "message-id") || String(headers.id ?? ""), branch: `consumer:${consumer}` };
@@ -39,84 +38,20 @@ export async function consumeMessage<Tx>(
         "with at most 128 bytes; the consumer's name may have 119",
     );
   }
+  const { keepSeconds } = options;
+  if (keepSeconds !== undefined && !(Number.isSafeInteger(keepSeconds) && keepSeconds > 0))
+    throw new RangeError("keepSeconds must be a positive integer");
+  // It would wait for a connection while it holds one.
+  if (readContext().local?.isOpen) throw new Error("consume() cannot run within a transaction, a step or a consumer");
   await core.table.locate();
-  await Local.run(core.database, async (local) => {
-    if ((await local.put(key, -STATE.done)).state !== STATE.none) return;
-    await work(local.tx);
-    await local.finish(key, STATE.done);
+  const consume = async (local: Local<Tx>): Promise<void> => {
+    if ((await local.put(key, -STATE.done, keepSeconds)).state !== STATE.none) return;
+    await local.lend(work);
+    await local.prove(describeFinish(key, STATE.done));
+  };
+  await runCaller(core, consume, options).catch((error: unknown) => {
+    throw error instanceof RolledBack ? error.cause : error;
   });
-}
-
-async function readResult(local: Local<unknown>, key: RowKey): Promise<unknown> {
-  const text = (await local.readRow(`select result from assent_branch ${WHERE_KEY}`, key.xid, key.branch))?.result;
-  return typeof text === "string" ? JSON.parse(text) : undefined;
-}
-
-/** Returns nothing if the action is too late. */
-async function runAction<Tx>(
-  local: Local<Tx>,
-  key: RowKey,
-  token: number,
-  action: () => Promise<unknown>,
-): Promise<Outcome | undefined> {
-  const found = await local.put(key, -STATE.done, token);
-  if (found.state === STATE.done) return { outcome: "success", result: await readResult(local, key) };
-  if (found.state === STATE.refused && found.token >= token)
-    return { outcome: "failure", error: "the action was refused", token: found.token };
-  if (found.state === STATE.refused) await local.set(key, -STATE.done, token);
-  else if (found.state !== STATE.none) return undefined;
-  await local.query("savepoint assent_guard");
-  try {
-    const result = copyResult(await action());
-    if (result !== undefined)
-      await local.query(
-        `update assent_branch set result = ? ${WHERE_KEY}`,
-        JSON.stringify(result),
-        key.xid,
-        key.branch,
-      );
-    await local.finish(key, STATE.done);
-    return { outcome: "success", result };
-  } catch (error) {
-    if (!(error instanceof Refused)) throw error;
-    await local.query("rollback to savepoint assent_guard");
-    local.beforeCommit = [];
-    await local.set(key, STATE.refused, token); // the row keeps a delayed copy from succeeding
-    return { outcome: "failure", error: error.message.slice(0, 250) };
-  }
-}
-
-/** Runs the only call of a step that has waited for an acknowledgement. Its row is that of an action. */
-async function compensateWait<Tx>(
-  local: Local<Tx>,
-  key: RowKey,
-  token: number,
-  compensate: () => Promise<unknown>,
-): Promise<Outcome> {
-  if ((await local.put(key, -STATE.done, token)).state === STATE.none) {
-    await compensate();
-    await local.finish(key, STATE.done);
-  }
-  return { outcome: "success" };
-}
-
-async function runCompensation<Tx>(
-  local: Local<Tx>,
-  key: RowKey,
-  token: number,
-  hasSucceeded: boolean,
-  compensate: (result: unknown) => Promise<unknown>,
-): Promise<Outcome> {
-  const { state } = await local.put(key, STATE.barred, token);
-  if (state === STATE.none && hasSucceeded)
-    throw new Error("the action has succeeded, but this database lacks its guard row");
-  if (state === STATE.refused) await local.set(key, STATE.barred, token);
-  if (state === STATE.done) {
-    await local.set(key, -STATE.compensated, token);
-    await compensate(await readResult(local, key));
-    await local.finish(key, STATE.compensated);
-  }
-  return { outcome: "success" };
 }
 
 /** Reports a failure, without its text, which may have business data. False if nothing waits for the message. */
@@ -156,13 +91,8 @@ export async function handleStep<Tx, A, R>(
     throw new TypeError("the step is of another namespace");
   const run = async (local: Local<Tx>): Promise<Outcome | undefined> => {
     const parsed: unknown = JSON.parse(Buffer.from(body).toString() || "null");
-    const argument = (form === "envelope" ? (parsed as { payload: unknown }).payload : parsed) as A;
-    if (op === "action") return runAction(local, key, token, () => handlers.action(local.tx, argument));
-    const compensate = async (result: unknown): Promise<unknown> =>
-      handlers.compensate(local.tx, { argument, result: result as R, hasCommitted: true });
-    if (readHeader(headers, "acknowledged") === "true")
-      return compensateWait(local, key, token, () => compensate((parsed as { result: unknown }).result));
-    return runCompensation(local, key, token, readHeader(headers, "action") === "SUCCESS", compensate);
+    const { payload, result } = form === "envelope" ? (parsed as Fields) : { payload: parsed, result: undefined };
+    return runCall(local, key, headers, handlers, payload as A, result as R);
   };
   const outcome = await core.table
     .locate()

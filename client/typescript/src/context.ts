@@ -6,18 +6,26 @@ import type { Local } from "./local.js";
 import type { Transaction } from "./transaction.js";
 
 /** What follows a chain of calls. */
-interface Context {
+export interface Context {
   /** The global transaction in which steps may run. */
   transaction?: Transaction | undefined;
   /** The database transaction that the library has begun. */
-  local?: Local<unknown>;
+  local?: Local<unknown> | undefined;
   /** The headers of the request that is being served. */
   received?: IncomingHttpHeaders;
+  /** The application has named this context, so it cannot be that of another request. */
+  isExplicit?: boolean;
   /** Replaces the cluster in `checkSteps()`. */
   simulation?: Cluster;
 }
 
 const storage = new AsyncLocalStorage<Context>();
+
+/** The context of each request that has passed the middleware, and of each caller's transaction. */
+export const contexts = new WeakMap<object, Context>();
+
+/** Runs work without the context of the library, or any of the application, as a call of the cluster would. */
+export const runDetached = AsyncLocalStorage.snapshot();
 
 export function readContext(): Context {
   return storage.getStore() ?? {};
@@ -46,12 +54,17 @@ export function getStepId(): string | undefined {
 
 /** Holds a value that is loaded when it is first needed. A failure is not remembered. */
 export class Once<T> {
-  #value: Promise<T> | undefined;
+  /** Once it has been loaded. */
+  value: T | undefined;
+  #loading: Promise<T> | undefined;
 
   get(load: () => Promise<T>): Promise<T> {
-    return (this.#value ??= load().catch((error: unknown) => {
-      this.#value = undefined;
-      throw error;
-    }));
+    return (this.#loading ??= load().then(
+      (value) => (this.value = value),
+      (error: unknown) => {
+        this.#loading = undefined;
+        throw error;
+      },
+    ));
   }
 }

@@ -2,6 +2,7 @@ import { Client, type Cluster } from "./client.js";
 import type { Config } from "./config.js";
 import { readContext } from "./context.js";
 import type { Database } from "./database.js";
+import type { Receiver } from "./receiver.js";
 import { deriveKey } from "./signature.js";
 import type { Declaration } from "./step.js";
 import { GuardTable, type Location } from "./table.js";
@@ -9,6 +10,7 @@ import { GuardTable, type Location } from "./table.js";
 export const CALLBACK_PATH = "/assent/steps/";
 export const CALLER_NAME = "assent-caller";
 export const PROBE_NAME = "assent-probe";
+export const NEEDS_URL = "set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY";
 
 /** What the parts of one service share. */
 export class Core<Tx> {
@@ -16,7 +18,17 @@ export class Core<Tx> {
   readonly table: GuardTable;
   /** By their present and former names. */
   readonly steps = new Map<string, Declaration<Tx>>();
-  readonly #background = new Set<Promise<unknown>>();
+  /** By their paths. */
+  readonly receivers = new Map<string, Receiver<Tx>>();
+  /** The application has a `fetch` that joins. */
+  callsServices = false;
+  /** The probe has shown that the cluster reaches the service's URL. */
+  isReachable = false;
+  /** Ends the pause before the next probe. */
+  wakeProbe: (() => void) | undefined;
+  readonly stop = new AbortController();
+  #preparation: Promise<unknown> | undefined;
+  readonly #running = new Set<Promise<unknown>>();
 
   constructor(
     readonly database: Database<Tx>,
@@ -30,13 +42,24 @@ export class Core<Tx> {
     return readContext().simulation ?? this.client;
   }
 
-  /** Returns what the callbacks of a step or caller will check. */
+  get hasCallbacks(): boolean {
+    const { url, keys } = this.client.settings;
+    return readContext().simulation !== undefined || (url !== "" && keys.length > 0);
+  }
+
+  /**
+   * Locates the database before the first callers take their connections, since they must not wait for a second one. A
+   * failure matters only to a caller that needs its row, and that one tries again.
+   */
+  prepareCallers(): Promise<unknown> | undefined {
+    if (!this.hasCallbacks || (this.steps.size === 0 && !this.callsServices)) return undefined;
+    return (this.#preparation ??= this.table.locate().catch(() => undefined));
+  }
+
+  /** Returns what the callbacks of a step will check. */
   async prepareCallbacks(): Promise<Location> {
     if (readContext().simulation) return this.table.locate();
-    const { url, keys } = this.client.settings;
-    if (!url || keys.length === 0) {
-      throw new TypeError("set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY");
-    }
+    if (!this.hasCallbacks) throw new TypeError(NEEDS_URL);
     const here = await this.table.locate();
     await this.table.recordCluster();
     return here;
@@ -47,13 +70,18 @@ export class Core<Tx> {
     return { url: url + CALLBACK_PATH + name, signingKey: deriveKey(keys[0] ?? "", name, branch) };
   }
 
-  /** The work must not reject. */
-  runInBackground(work: Promise<unknown>): void {
-    this.#background.add(work);
-    void work.finally(() => this.#background.delete(work));
+  /** Lets `close()` wait for the work, which it returns. */
+  track<T>(work: Promise<T>): Promise<T> {
+    const forget = (): void => void this.#running.delete(work);
+    this.#running.add(work);
+    work.then(forget, forget);
+    return work;
   }
 
-  async awaitBackground(): Promise<void> {
-    await Promise.all(this.#background);
+  async close(): Promise<void> {
+    this.stop.abort();
+    this.wakeProbe?.();
+    const awaitRunning = (): Promise<unknown> => Promise.allSettled(this.#running);
+    await this.client.closeConnections(awaitRunning().then(awaitRunning)); // and the conclusions of that work
   }
 }

@@ -1,24 +1,42 @@
+import type { Watch } from "./watch.js";
+
+export const ISOLATIONS = ["read uncommitted", "read committed", "repeatable read", "serializable"] as const;
+
+export type Isolation = (typeof ISOLATIONS)[number];
+/** "mysql" includes MariaDB. */
+export type Dialect = "postgresql" | "mysql";
+/** Steps need a pool of their own, because callers hold their connections while they wait for steps. */
+export type PoolName = "callers" | "steps";
+
 export interface Rows {
   rows: Record<string, unknown>[];
   /** The number of affected rows. */
   count: number;
 }
 
-/** An open transaction of a driver. `tx` is what the application's functions get. */
+/** Runs a statement of the library, with `?` for each value. */
+export type Query = (statement: string, values?: unknown[]) => Promise<Rows>;
+
+/** An open transaction of a driver or an ORM. */
 export interface Connection<Tx> {
+  /** What the application's functions get. */
   tx: Tx;
-  /** Runs a statement with `?` for each value. */
-  query(statement: string, values?: unknown[]): Promise<Rows>;
+  /** What the adapter has seen of the statements of those functions. */
+  watch?: Watch;
+  query: Query;
   /** Ends the transaction and releases the connection, even if it fails. The library calls it once. */
   end(how: "commit" | "rollback"): Promise<void>;
+  /** Replaces `end()`: it runs a last statement, and commits in the same round trip unless that fails. */
+  commitAfter?: (statement: string, values: unknown[]) => Promise<void>;
 }
 
-/** Adapts a driver. `assent/pg` and `assent/mysql2` provide one. */
+/** Adapts a driver or an ORM. `assent/pg` and the other entry points provide one. */
 export interface Database<Tx> {
-  /** "mysql" includes MariaDB. */
-  dialect: "postgresql" | "mysql";
-  /** Steps need a pool of their own, because callers hold their connections while they wait for steps. */
-  begin(pool: "callers" | "steps"): Promise<Connection<Tx>>;
+  dialect: Dialect;
+  /** In the pool for steps, the first statement is always one of the library. */
+  begin(pool: PoolName, isolation?: Isolation): Promise<Connection<Tx>>;
+  /** For a nested transaction, or one of the application. It has a `watch` if the library has begun the outermost. */
+  resolve?(tx: Tx): Promise<{ query: Query; watch?: Watch | undefined }>;
 }
 
 export function checkPools(callers: object, steps: object): void {
@@ -26,13 +44,31 @@ export function checkPools(callers: object, steps: object): void {
     throw new TypeError("callers could hold every connection of the pool: open a second one for steps");
 }
 
-/** Gives the application's functions an ORM in place of the driver's connection: `wrapDatabase(db, drizzle)`. */
+/** Gives the application's functions an object of its own, such as a repository, in place of the transaction. */
 export function wrapDatabase<Tx, Wrapped>(database: Database<Tx>, wrap: (tx: Tx) => Wrapped): Database<Wrapped> {
   return {
     dialect: database.dialect,
-    async begin(pool): Promise<Connection<Wrapped>> {
-      const connection = await database.begin(pool);
-      return { ...connection, tx: wrap(connection.tx) };
+    async begin(pool, isolation): Promise<Connection<Wrapped>> {
+      const connection = await database.begin(pool, isolation);
+      try {
+        return { ...connection, tx: wrap(connection.tx) };
+      } catch (error) {
+        await connection.end("rollback");
+        throw error;
+      }
     },
   };
+}
+
+/** Replaces each `?` by $1, $2 and so on, if the dialect needs that. */
+export function numberValues(dialect: Dialect, statement: string): string {
+  let position = 0;
+  return dialect === "postgresql" ? statement.replaceAll("?", () => `$${++position}`) : statement;
+}
+
+/** Drivers differ in whether a text with a binary collation is a string. */
+export function readText(value: unknown): string {
+  if (value instanceof Uint8Array) return Buffer.from(value).toString();
+  if (typeof value !== "string") throw new TypeError("the driver has returned a row that the library cannot read");
+  return value;
 }

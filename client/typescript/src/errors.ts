@@ -18,7 +18,10 @@ export class AssentError extends Error {
 export class RolledBack extends Error {
   override name = "RolledBack";
 
-  constructor(cause: unknown) {
+  constructor(
+    cause: unknown,
+    readonly xid?: string,
+  ) {
     super(`the transaction is rolled back: ${describe(cause)}`, { cause });
   }
 }
@@ -35,7 +38,14 @@ export class OutcomeUnknown extends Error {
   }
 }
 
-/** What the action of `handleStep()` throws to decline its step. */
+/** A function has ended its own transaction, so a part of its work may have committed. */
+export class EndedByWork extends Error {
+  constructor(cause: unknown) {
+    super(`the function has ended its own transaction: ${describe(cause)}`, { cause });
+  }
+}
+
+/** What the action of a receiver or of `handleStep()` throws to decline its step. */
 export class Refused extends Error {
   override name = "Refused";
 }

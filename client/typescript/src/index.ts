@@ -1,10 +1,12 @@
 export type { TransactionOptions } from "./caller.js";
 export { type Acknowledgement, Client, type Plan, type RequestOptions, type State } from "./client.js";
 export type { Config } from "./config.js";
-export type { MessageHeaders, StepHandlers } from "./consumer.js";
+export type { ConsumeOptions, MessageHeaders } from "./consumer.js";
 export { getStepId, getXid } from "./context.js";
-export { type Connection, type Database, type Rows, wrapDatabase } from "./database.js";
+export { type Connection, type Database, type Dialect, type Isolation, type Rows, wrapDatabase } from "./database.js";
 export { AssentError, OutcomeUnknown, Refused, RolledBack } from "./errors.js";
+export type { StepHandlers } from "./guard.js";
 export type { SendOptions } from "./outbox.js";
+export type { ReceiverOptions } from "./receiver.js";
 export { Service } from "./service.js";
-export type { Call, Callback, StepOptions } from "./step.js";
+export type { Call, Callback, Step, StepOptions } from "./step.js";

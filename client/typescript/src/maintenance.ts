@@ -5,8 +5,8 @@ import { hasCode } from "./errors.js";
 import { signLines } from "./signature.js";
 
 const FIRST_DELAY_MS = 3000;
-const PROBE_ATTEMPTS = 6;
-const PROBE_PAUSE_MS = 10_000;
+const FIRST_PROBE_PAUSE_MS = 100;
+const MAX_PROBE_PAUSE_MS = 60_000;
 const PRUNE_PAUSE_MS = 3_600_000;
 
 /** Returns false if the signal comes first. The timer does not keep the process alive. */
@@ -19,19 +19,26 @@ export function nameService<Tx>(core: Core<Tx>): string {
   return signLines(core.client.settings.application, [], [...core.steps.keys()].sort()[0] ?? "").slice(0, 16);
 }
 
-/** Reports a wrong URL long before a callback needs it. A new instance may not get requests at once. */
+/** Lets callers announce their queries, and reports a wrong URL long before a callback needs it. */
 export async function probeUrl<Tx>(core: Core<Tx>, signal: AbortSignal): Promise<void> {
   const { url, log } = core.client.settings;
-  let problem = "";
-  for (let attempt = 0; url && attempt < PROBE_ATTEMPTS; attempt++) {
-    if (!(await pause(attempt === 0 ? FIRST_DELAY_MS : PROBE_PAUSE_MS, signal))) return;
+  let reportAt = performance.now() + MAX_PROBE_PAUSE_MS;
+  for (let delayMs = 0; url; delayMs = Math.min(2 * delayMs || FIRST_PROBE_PAUSE_MS, MAX_PROBE_PAUSE_MS)) {
+    const wake = new AbortController();
+    core.wakeProbe = (): void => wake.abort();
+    if (!signal.aborted) await pause(delayMs, wake.signal);
+    if (signal.aborted) return;
     const probe = await core.client
-      .request<{ service: string; error: string }>("POST", "/service/probe", { url })
+      .request<{ service: string; error: string }>("POST", "/service/probe", { url }, { purpose: "probe" })
       .catch(() => undefined);
-    if (probe?.service === nameService(core)) return;
-    if (probe) problem = probe.error || "another service responds there";
+    core.isReachable = probe?.service === nameService(core);
+    if (core.isReachable) return;
+    if (probe && performance.now() >= reportAt) {
+      const problem = probe.error || "another service responds there";
+      log(`assent: the cluster cannot reach this service at ${url}, so no step can be undone: ${problem}`);
+      reportAt = Infinity;
+    }
   }
-  if (problem) log(`assent: the cluster cannot reach this service at ${url}, so no step can be undone: ${problem}`);
 }
 
 export async function pruneRegularly<Tx>(core: Core<Tx>, signal: AbortSignal): Promise<void> {

@@ -1,13 +1,22 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import type { Plan } from "./client.js";
 import { readContext } from "./context.js";
 import type { Core } from "./core.js";
-import { AssentError, hasCode } from "./errors.js";
-import { Local, STATE } from "./local.js";
-import { drawId } from "./signature.js";
+import { type Query, readText } from "./database.js";
+import { AssentError, describe, hasCode } from "./errors.js";
+import { findLocal, type Local, STATE } from "./local.js";
+import { deriveSenderKey, drawId, signPlan } from "./signature.js";
 
 const CREATE_TIMEOUT_MS = 2000;
 const NOTIFY_PAUSE_MS = 200;
+const COMMIT_DELAY_MS = 20;
+/** How the cluster identifies a registered database. */
+const LOCATION = {
+  postgresql: `select concat(system_identifier, ':', oid) as location
+    from pg_catalog.pg_control_system(), pg_catalog.pg_database where datname = current_database()`,
+  mysql: "select sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256) as location",
+};
 /**
  * MariaDB refuses to update a row that has changed since the transaction's snapshot, which a plain read would take.
  * Earlier versions of MySQL grant no such lock with SELECT alone.
@@ -26,6 +35,29 @@ export interface SendOptions {
 interface Table {
   table: string;
   xidPrefix: string;
+  location?: string;
+}
+
+interface Message {
+  url: string;
+  key: string | undefined;
+  text: string | null;
+  bytes: Buffer | null;
+  headers: string;
+  delayMs: number | undefined;
+}
+
+/** The key of the guard row whose outcome a message follows. */
+type Parent = [string | null, string | null];
+
+/** Outside a transaction, PostgreSQL refuses the savepoint, and MySQL its release. */
+async function checkOpen(query: Query): Promise<void> {
+  try {
+    await query("savepoint assent_send");
+    await query("release savepoint assent_send");
+  } catch (cause) {
+    throw new Error(`send() needs an open transaction: ${describe(cause)}`, { cause });
+  }
 }
 
 /** Whether the text fits a key, an xid or a branch. */
@@ -38,29 +70,46 @@ export class Outbox<Tx> {
   #table: Table | undefined;
   #isNotifying = false;
 
+  /** The application's transactions that are within `runBatch()`. */
+  readonly #batches = new WeakMap<object, { add(message: Message): Promise<string> }>();
+
   constructor(private readonly core: Core<Tx>) {}
+
+  get #isPostgresql(): boolean {
+    return this.core.database.dialect === "postgresql";
+  }
 
   #post(verb: string): Promise<Table> {
     const path = `/resource/${encodeURIComponent(this.core.client.settings.resource)}/outbox/${verb}`;
     return this.core.client.request("POST", path, {}, { timeoutMs: CREATE_TIMEOUT_MS });
   }
 
-  /** The database's own record lets the application start while the cluster is down, and reveals a wrong database. */
-  async #findTable(local: Local<unknown>): Promise<Table> {
+  /**
+   * The database's own record lets the application start while the cluster is down, and reveals a wrong database. It is
+   * read on the sender's connection, because a second one may never come.
+   */
+  async #findTable(query: Query): Promise<Table> {
     const { resource, namespace } = this.core.client.settings;
     if (!resource) throw new TypeError("the outbox needs the setting resource, the registered name of the database");
     const created = await this.#post("create").catch((error: unknown) => {
       if (error instanceof AssentError && error.isFinal && error.code !== "NAMESPACE_MOVED") throw error;
     });
-    const query = "select table_name, xid_prefix from assent_outboxes where namespace = ?";
-    const read = (reader: Local<unknown>): ReturnType<typeof local.readRow> =>
-      reader.readRow(reader.isPostgresql ? query : `${query} ${NO_SNAPSHOT}`, namespace);
-    // The sender's snapshot may be older than the table. Only a caller may wait for a second connection, however.
-    const row = await (local.pool === "steps" ? read(local) : Local.run(this.core.database, read));
-    if (!row || (created && created.xidPrefix !== row.xid_prefix)) {
-      throw new Error(`this database has no outbox of the resource ${resource}, or that is newer than the transaction`);
-    }
-    return { table: String(row.table_name), xidPrefix: String(row.xid_prefix) };
+    const isAtLocation = async (): Promise<boolean> =>
+      !!created?.location &&
+      readText((await query(LOCATION[this.core.database.dialect])).rows[0]?.location) === created.location;
+    // The record may be newer than the sender's snapshot. MariaDB then refuses to read it, and PostgreSQL hides it.
+    if (!this.#isPostgresql && created && (await isAtLocation())) return created;
+    const statement = "select table_name, xid_prefix from assent_outboxes where namespace = ?";
+    const [row] = (await query(this.#isPostgresql ? statement : `${statement} ${NO_SNAPSHOT}`, [namespace])).rows;
+    const found = row && { table: readText(row.table_name), xidPrefix: readText(row.xid_prefix) };
+    if (found && (!created || created.xidPrefix === found.xidPrefix)) return found;
+    if (created && (await isAtLocation())) return created;
+    throw new Error(`this database has no outbox of the resource ${resource}`);
+  }
+
+  /** For a commit that is probably about to happen. */
+  #notifyLeaderSoon(): void {
+    setTimeout(() => this.core.stop.signal.aborted || this.#notifyLeader(), COMMIT_DELAY_MS).unref();
   }
 
   /** Only shortens the delay, because the leader also polls. */
@@ -72,54 +121,138 @@ export class Outbox<Tx> {
       .catch((error: unknown) =>
         this.core.client.settings.log("assent: the messages of the outbox may not be delivered", error),
       );
-    this.core.runInBackground(notification);
-    void notification
+    void this.core
+      .track(notification)
       .then(() => sleep(NOTIFY_PAUSE_MS, undefined, { ref: false }))
       .then(() => (this.#isNotifying = false));
   }
 
   /** Returns the row's xid, or undefined if a compensation's message is discarded. */
   async send(tx: Tx, url: string, payload: unknown, options: SendOptions): Promise<string | undefined> {
-    const { local } = readContext();
-    const { key, delayMs } = options;
-    if (!local || local.tx !== tx)
-      throw new TypeError("send() needs the transaction of transaction(), a step, a callback or a consumer");
+    let message: Message;
+    try {
+      message = this.#encode(url, payload, options);
+    } catch (error) {
+      const { watch } = findLocal(tx) ?? {};
+      if (watch) watch.refusal ??= error as Error; // nobody may be waiting for this send
+      throw error;
+    }
+    const batch = this.#batches.get(tx as object);
+    if (batch) return batch.add(message);
+    const local = findLocal(tx);
+    if (local) return this.#sendWithin(local, message, options.independent);
+    const resolution = this.#resolve(tx);
+    const sending = resolution.then(({ query, watch }) => {
+      const outermost = findLocal(watch);
+      return outermost ? this.#sendWithin(outermost, message, options.independent) : this.#sendAlone(query, message);
+    });
+    // The function may return while its nested transaction is being resolved, so its commit waits for that too.
+    const present = readContext().local;
+    if (present?.watch.isLent) void present.enqueue(() => resolution.catch(() => undefined));
+    return sending;
+  }
+
+  #encode(url: string, payload: unknown, { key, delayMs, headers }: SendOptions): Message {
     if (key !== undefined && !isName(key))
       throw new RangeError("the key of a message needs 1 to 128 bytes without control characters");
     const bytes = payload instanceof Uint8Array ? Buffer.from(payload) : null;
     const text = bytes || (payload === null && key !== undefined) ? null : JSON.stringify(payload ?? null);
-    const headers: Record<string, string> = {};
-    this.core.client.settings.injectTrace(headers);
-    const columns = [JSON.stringify({ ...headers, ...options.headers }), delayMs ? JSON.stringify({ delayMs }) : null];
-    const step = options.independent ? undefined : local.step;
-    const marker = step && { xid: step.key.xid, branch: `${step.key.branch}!sent` };
-    let parent: (string | null)[] = [null, null];
-    if (marker && step.role === "step") {
-      await local.put(marker, STATE.confirmed);
-      parent = [step.key.xid, step.key.branch];
-    } else if (
-      marker &&
-      step.role === "cancel" &&
-      // A plain read would take the snapshot, and a locking read of a missing row would block other branches.
-      (await local.put(marker, STATE.barred)).state === STATE.confirmed
-    ) {
-      if (key === undefined) return undefined;
-      parent = [step.key.xid, `!undo:${step.key.branch}`]; // the leader may discard it with the row of the step
-    }
-    const { table, xidPrefix } = (this.#table ??= await this.#findTable(local));
-    const xid = drawId(xidPrefix, 12);
+    const trace: Record<string, string> = {};
+    this.core.client.settings.injectTrace(trace);
+    return { url, key, text, bytes, delayMs, headers: JSON.stringify({ ...trace, ...headers }) };
+  }
+
+  async #resolve(tx: Tx): Promise<{ query: Query; watch?: unknown }> {
+    if (!this.core.database.resolve)
+      throw new TypeError("with this adapter, send() needs a transaction that the library has begun");
+    return this.core.database.resolve(tx);
+  }
+
+  /** Returns the row's xid. */
+  async #insert(query: Query, message: Message, parent: Parent = [null, null]): Promise<string> {
+    const { url, key, bytes, headers, delayMs } = message;
+    const { table, xidPrefix } = (this.#table ??= await this.#findTable(query));
+    const [xid, { keys }] = [drawId(xidPrefix, 12), this.core.client.settings];
+    const text =
+      url === "saga:" ? JSON.stringify(signPlan(keys, xid, JSON.parse(message.text ?? "") as Plan)) : message.text;
+    const signingKey = keys[0] && /^(https?|topic):/i.test(url) ? deriveSenderKey(keys[0], xid) : undefined;
+    const options = delayMs || signingKey ? JSON.stringify({ delayMs: delayMs || undefined, signingKey }) : null;
     const insert = `insert into ${table} (xid, url, ordering_key, payload, payload_bytes, headers, options, parent, parent_branch)
       values (?, ?, ?, ?, ?, ?, ?, ?, ?)`;
-    await local.query(insert, xid, url, key ?? null, text, bytes, ...columns, ...parent).catch((error: unknown) => {
+    await query(insert, [xid, url, key ?? null, text, bytes, headers, options, ...parent]).catch((error: unknown) => {
       this.#table = undefined; // it may have been dropped
       throw error;
     });
-    if (key !== undefined && !local.isPostgresql) {
-      // PostgreSQL has a deferred trigger for the position
-      const position = `insert into ${table} (xid, url) values (?, 'void:') on duplicate key update position = values(position)`;
-      local.beforeCommit.push(() => local.query(position, xid));
-    }
-    local.afterCommit = (): void => this.#notifyLeader();
     return xid;
+  }
+
+  /** Returns what gives a row its position just before the commit. PostgreSQL has a deferred trigger for that. */
+  #planPosition(query: Query, { key }: Message, xid: string): (() => Promise<unknown>)[] {
+    if (key === undefined || this.#isPostgresql) return [];
+    const statement = `insert into ${this.#table?.table} (xid, url) values (?, 'void:')
+      on duplicate key update position = values(position)`;
+    return [(): Promise<unknown> => query(statement, [xid])];
+  }
+
+  /** Sends in a transaction that the library has begun. */
+  #sendWithin(local: Local<unknown>, message: Message, isIndependent = false): Promise<string | undefined> {
+    const query: Query = (statement, values = []) => local.query(statement, ...values);
+    return local.enqueue(async () => {
+      const step = isIndependent ? undefined : local.step;
+      const marker = step && { xid: step.key.xid, branch: `${step.key.branch}!sent` };
+      let parent: Parent | undefined;
+      if (marker && step.role === "step") {
+        await local.put(marker, STATE.confirmed);
+        parent = [step.key.xid, step.key.branch];
+      } else if (
+        marker &&
+        step.role === "cancel" &&
+        // A plain read would take the snapshot, and a locking read of a missing row would block other branches.
+        (await local.put(marker, STATE.barred)).state === STATE.confirmed
+      ) {
+        if (message.key === undefined) return undefined;
+        parent = [step.key.xid, `!undo:${step.key.branch}`]; // the leader may discard it with the row of the step
+      }
+      const xid = await this.#insert(query, message, parent);
+      local.beforeCommit.push(...this.#planPosition(query, message, xid));
+      local.afterCommit = (): void => this.#notifyLeader();
+      return xid;
+    });
+  }
+
+  /** Sends in a transaction of the application, whose commit the library does not see. */
+  async #sendAlone(query: Query, message: Message): Promise<string> {
+    if (message.key !== undefined && !this.#isPostgresql)
+      throw new TypeError("on MariaDB and MySQL, a message with a key needs withOutbox() in your own transaction");
+    await checkOpen(query);
+    const xid = await this.#insert(query, message);
+    this.#notifyLeaderSoon();
+    return xid;
+  }
+
+  /** Runs the body of a transaction of the application, and then does what the library does before its own commits. */
+  async runBatch<T>(tx: Tx, work: () => Promise<T>): Promise<T> {
+    if (findLocal(tx) || this.#batches.has(tx as object)) return work();
+    const { query, watch } = await this.#resolve(tx);
+    if (findLocal(watch)) return work();
+    await checkOpen(query);
+    const positions: (() => Promise<unknown>)[] = [];
+    let last = Promise.resolve("");
+    const add = (message: Message): Promise<string> =>
+      (last = last.then(async () => {
+        const xid = await this.#insert(query, message);
+        positions.push(...this.#planPosition(query, message, xid));
+        return xid;
+      }));
+    this.#batches.set(tx as object, { add });
+    try {
+      const result = await work();
+      if (await last) this.#notifyLeaderSoon();
+      for (const takePosition of positions) await takePosition();
+      return result;
+    } finally {
+      this.#batches.delete(tx as object);
+      await last.catch(() => undefined); // no insert may follow the application's rollback
+    }
   }
 }

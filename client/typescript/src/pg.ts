@@ -1,49 +1,113 @@
-import type { Client, Pool, PoolClient } from "pg";
+import { AsyncResource } from "node:async_hooks";
 
-import { checkPools, type Connection, type Database, type Rows } from "./database.js";
+import type { Client, ClientBase, CustomTypesConfig, Pool, PoolClient, QueryResult } from "pg";
 
-async function beginTransaction(pool: Pool, isCaller: boolean): Promise<Connection<PoolClient>> {
+import { checkPools, type Connection, type Database, type Isolation, numberValues, type Rows } from "./database.js";
+import { overrideMembers, Watch } from "./watch.js";
+
+/** The application's parsers do not apply to the library's statements. */
+const AS_TEXT = { getTypeParser: () => String } as CustomTypesConfig;
+const WATCH = Symbol("watch");
+
+type Statement = string | { text?: string; cursor?: { text?: string }; submit?: unknown; callback?: unknown };
+
+/** Returns the result of the last statement in `text`. */
+async function runQuery(client: ClientBase, text: string, values: unknown[] = []): Promise<Rows & { command: string }> {
+  const results: QueryResult | QueryResult[] = await client.query({ text, values, types: AS_TEXT });
+  const { rows, rowCount, command } = [results].flat().at(-1) as QueryResult<Record<string, unknown>>;
+  return { rows, count: rowCount ?? 0, command };
+}
+
+/** Statements that share a round trip cannot have parameters. */
+function inlineValues(client: ClientBase, statement: string, values: unknown[]): string {
+  let position = 0;
+  return statement.replaceAll("?", () => {
+    const value = values[position++] as string | number;
+    return typeof value === "number" ? String(value) : client.escapeLiteral(value);
+  });
+}
+
+function guardClient(client: PoolClient, watch: Watch): PoolClient {
+  const send = client.query.bind(client) as (...given: unknown[]) => unknown;
+  const query = (statement: Statement, ...rest: unknown[]): unknown => {
+    const config = typeof statement === "string" ? { text: statement } : statement;
+    // Otherwise a callback would run in the context of whoever has opened the connection.
+    const last = rest.at(-1);
+    const callback = typeof last === "function" ? AsyncResource.bind(last as (error: unknown) => void) : undefined;
+    try {
+      watch.admit(config.text ?? config.cursor?.text);
+    } catch (error) {
+      if (config.submit || config.callback) throw error;
+      return callback ? process.nextTick(callback, error) : Promise.reject(error as Error);
+    }
+    return send(statement, ...(callback ? rest.with(-1, callback) : rest));
+  };
+  const refuse = (): never => {
+    throw watch.refuse();
+  };
+  return overrideMembers(client, { query, release: refuse, end: refuse, [WATCH]: watch });
+}
+
+async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isolation): Promise<Connection<PoolClient>> {
   const client = await pool.connect();
   const ignoreError = (): void => undefined; // the next statement reports it; without a listener the process would end
   client.on("error", ignoreError);
-  const runOrDiscard = (statement: string): Promise<{ command: string }> =>
-    client.query(statement).catch((error: unknown) => {
+  const runOrDiscard = (text: string): Promise<{ command: string }> =>
+    runQuery(client, text).catch((error: unknown) => {
       client.release(true);
       throw error;
     });
-  await runOrDiscard("begin");
-  // A caller's row must commit with all its work, which an ORM's own transaction() would end. A step's row shows that itself.
-  let hasEnded = false;
+  let begin = isolation ? `begin isolation level ${isolation};` : "begin;"; // empty once it has been sent
+  if (!mayDefer) {
+    await runOrDiscard(begin);
+    begin = "";
+  }
+  const watch = new Watch();
+  let hasBegun = !mayDefer; // the pool's listener for new connections may have queued a statement before BEGIN
   const noteStatus = ({ status }: { status: string }): void => {
-    hasEnded ||= isCaller && status === "I";
+    if (status !== "I") hasBegun = true;
+    else watch.hasEnded ||= hasBegun;
   };
-  const protocol = (client as Partial<Client>).connection?.on("readyForQuery", noteStatus);
+  // A chain such as "commit; begin" shows only in the commands' tags.
+  const noteCommand = ({ text }: { text: string }): void =>
+    void (watch.hasEnded ||= hasBegun && (text === "COMMIT" || (text === "ROLLBACK" && !watch.hasSavepoint)));
+  const protocol = (client as Partial<Client>).connection; // pg-native has none
+  protocol?.prependListener("readyForQuery", noteStatus).on("commandComplete", noteCommand);
+  if (protocol) watch.hasEnded = false;
+  const end = async (text: string): Promise<string> => {
+    protocol?.off("readyForQuery", noteStatus).off("commandComplete", noteCommand);
+    const { command } = await runOrDiscard(text);
+    client.off("error", ignoreError).release();
+    return command.toLowerCase();
+  };
   return {
-    tx: client,
-    async query(statement, values = []): Promise<Rows> {
-      if (hasEnded)
-        throw new Error("the work has committed or rolled back its own transaction: use savepoints instead");
-      let position = 0;
-      const result = await client.query<Record<string, unknown>>(
-        statement.replaceAll("?", () => `$${++position}`),
-        values,
-      );
-      return { rows: result.rows, count: result.rowCount ?? 0 };
+    tx: guardClient(client, watch),
+    watch,
+    query(statement, values = []): Promise<Rows> {
+      if (!begin) return runQuery(client, numberValues("postgresql", statement), values);
+      const text = begin + inlineValues(client, statement, values);
+      begin = "";
+      return runQuery(client, text);
     },
     async end(how): Promise<void> {
-      protocol?.off("readyForQuery", noteStatus);
-      const { command } = await runOrDiscard(how);
-      client.off("error", ignoreError).release();
-      if (command.toLowerCase() !== how) throw new Error("PostgreSQL has rolled back, because a statement had failed");
+      if ((await end(how)) !== how) throw new Error("PostgreSQL has rolled back, because a statement had failed");
+    },
+    async commitAfter(statement, values): Promise<void> {
+      await end(`${inlineValues(client, statement, values)}; commit`);
     },
   };
 }
 
-/** Adapts node-postgres. Steps, callbacks and consumers run in the second pool. */
+/** Adapts node-postgres. Steps and their callbacks run in the second pool. */
 export function adaptPg(callers: Pool, steps: Pool): Database<PoolClient> {
   checkPools(callers, steps);
   return {
     dialect: "postgresql",
-    begin: (pool) => beginTransaction(pool === "steps" ? steps : callers, pool === "callers"),
+    begin: (pool, isolation) => beginTransaction(pool === "steps" ? steps : callers, pool === "steps", isolation),
+    resolve: (tx) =>
+      Promise.resolve({
+        query: (statement, values) => runQuery(tx, numberValues("postgresql", statement), values),
+        watch: (tx as { [WATCH]?: Watch })[WATCH],
+      }),
   };
 }

@@ -1,24 +1,27 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-import { runCaller, type TransactionOptions } from "./caller.js";
+import { checkNotNested, runCaller, type TransactionOptions } from "./caller.js";
 import type { Client, Plan } from "./client.js";
 import type { Config } from "./config.js";
-import { consumeMessage, handleStep, type MessageHeaders, type StepHandlers } from "./consumer.js";
+import { consumeMessage, type ConsumeOptions, handleStep, type MessageHeaders } from "./consumer.js";
+import { runDetached } from "./context.js";
 import { Core } from "./core.js";
 import type { Database } from "./database.js";
 import { createFetch } from "./fetch.js";
+import type { StepHandlers } from "./guard.js";
 import { probeUrl, pruneRegularly } from "./maintenance.js";
 import { serveRequest } from "./middleware.js";
 import { Outbox, type SendOptions } from "./outbox.js";
-import { declareStep, type StepOptions } from "./step.js";
+import { declareReceiver, type Receiver, type ReceiverOptions } from "./receiver.js";
+import { declareStep, type Step, type StepOptions } from "./step.js";
 import { checkSteps } from "./testing.js";
+import { runWithin } from "./within.js";
 
 /** Runs the steps, the callers and the outbox of one database. */
 export class Service<Tx> {
   readonly client: Client;
   readonly #core: Core<Tx>;
   readonly #outbox: Outbox<Tx>;
-  readonly #stop = new AbortController();
 
   /** Checks the settings, and starts the work in the background. Neither the cluster nor the database need be up. */
   constructor(database: Database<Tx>, config: Config = {}) {
@@ -26,24 +29,39 @@ export class Service<Tx> {
     this.client = core.client;
     this.#outbox = new Outbox(core);
     if (core.client.settings.endpoints.length > 0) {
-      core.runInBackground(probeUrl(core, this.#stop.signal));
-      core.runInBackground(pruneRegularly(core, this.#stop.signal));
+      for (const task of [probeUrl, pruneRegularly]) void core.track(runDetached(() => task(core, core.stop.signal)));
     }
   }
 
-  /** Ends the work in the background, and waits until the cluster has been told of the last commits. */
-  async close(): Promise<void> {
-    this.#stop.abort();
-    await this.#core.awaitBackground();
-    this.client.closeConnections();
+  /** Refuses new transactions and messages, and waits for the running ones and until the cluster knows their outcomes. */
+  close(): Promise<void> {
+    return this.#core.close();
+  }
+
+  async #admit<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#core.stop.signal.aborted) throw new Error("the service is closed");
+    return this.#core.track(work());
   }
 
   /** Declares a saga or TCC step, and returns the function that calls it. Declare all before the service listens. */
   declareStep<A, R, KeepsResult extends boolean = false>(
     name: string,
     options: StepOptions<Tx, A, R, KeepsResult>,
-  ): (argument: A) => Promise<R> {
+  ): Step<A, R> {
     return declareStep(this.#core, name, options);
+  }
+
+  /**
+   * Lets the middleware serve the cluster's HTTP messages and saga steps at `path`. It verifies each call's signature,
+   * and runs its handler at most once.
+   */
+  declareReceiver<A, R>(path: string, options: ReceiverOptions<Tx, A, R>): void {
+    declareReceiver(this.#core, path, options as Receiver<Tx>);
+  }
+
+  /** Runs `work` as part of a request or a caller's transaction, where a callback has lost the asynchronous context. */
+  runWithin<T>(requestOrTx: object, work: () => T): Promise<Awaited<T>> {
+    return runWithin(this.#core, requestOrTx, work);
   }
 
   /**
@@ -51,14 +69,17 @@ export class Service<Tx> {
    * Without a step it never contacts the cluster.
    *
    * Throws `RolledBack` if the work or a step fails. Throws `OutcomeUnknown` if the commit's result cannot be
-   * determined, or if a service has responded without joining. Without steps, the commit's error is the driver's.
+   * determined, if a function has ended its own transaction, or if a service has responded without joining.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>, options: TransactionOptions = {}): Promise<T> {
-    return runCaller(this.#core, work, options);
+    return this.#admit(() => {
+      checkNotNested();
+      return runCaller(this.#core, (local) => local.lend(work), options);
+    });
   }
 
   /**
-   * For Express or `node:http`. It serves the callbacks, and lets other requests join their callers' transactions.
+   * For Express, NestJS or `node:http`. It serves the calls of the cluster, and lets other requests join their callers' transactions.
    * Add it before body parsers and authentication, because callbacks are signed instead.
    */
   readonly middleware = (request: IncomingMessage, response: ServerResponse, next: () => void): void => {
@@ -76,6 +97,7 @@ export class Service<Tx> {
 
   /** Returns a `fetch` whose requests below these URLs join the current transaction, and follow no redirect then. */
   createFetch(services: string[], send: typeof fetch = fetch): typeof fetch {
+    this.#core.callsServices = true;
     return createFetch(this.client.settings.keys, services, send);
   }
 
@@ -90,6 +112,14 @@ export class Service<Tx> {
     await this.#outbox.send(tx, url, payload, options);
   }
 
+  /**
+   * Runs the body of a transaction that the application has begun. It waits for the sends in `tx`, and orders their
+   * messages by the commit, which must come next.
+   */
+  withOutbox<T>(tx: Tx, work: () => Promise<T>): Promise<T> {
+    return this.#outbox.runBatch(tx, work);
+  }
+
   /** Starts a saga through the outbox, if and only if `tx` commits, and returns its xid. */
   startSaga(tx: Tx, plan: Plan & { xid?: never }): Promise<string | undefined> {
     return this.#outbox.send(tx, "saga:", plan, {});
@@ -98,9 +128,15 @@ export class Service<Tx> {
   /**
    * Runs `work` in one transaction with the record that `consumer` has handled a broker's message, unless that record
    * exists. Acknowledge the message to the broker afterwards. Give each handler a constant name of its own.
+   * The work may call steps and other services, like that of `transaction()`.
    */
-  consume(consumer: string, headers: MessageHeaders, work: (tx: Tx) => Promise<unknown>): Promise<void> {
-    return consumeMessage(this.#core, consumer, headers, work);
+  consume(
+    consumer: string,
+    headers: MessageHeaders,
+    work: (tx: Tx) => Promise<unknown>,
+    options: ConsumeOptions = {},
+  ): Promise<void> {
+    return this.#admit(() => consumeMessage(this.#core, consumer, headers, work, options));
   }
 
   /**
@@ -112,7 +148,7 @@ export class Service<Tx> {
     body: string | Uint8Array,
     handlers: StepHandlers<Tx, A, R>,
   ): Promise<void> {
-    return handleStep(this.#core, headers, body, handlers);
+    return this.#admit(() => handleStep(this.#core, headers, body, handlers));
   }
 
   /**

@@ -1,6 +1,10 @@
 import { createHmac, randomUUID, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
+import { unescape } from "node:querystring";
 
+import type { Plan } from "./client.js";
+
+const MAX_SIGNATURE_AGE_MS = 5 * 60_000;
 const SIGNED_HEADERS = ["xid", "namespace", "encoding", "branch", "op", "token", "incarnation"];
 
 export function drawHex(digits: number): string {
@@ -29,6 +33,30 @@ export function deriveKey(key: string, step: string, branch: string): string {
   return signLines(key, ["assent-step", step], branch);
 }
 
+/** Returns the key with which the cluster signs the HTTP calls of a message or a saga. */
+export function deriveSenderKey(key: string, xid: string): string {
+  return signLines(key, ["assent-sender"], xid);
+}
+
+/** Returns the plan itself if it needs no key. */
+export function signPlan([key]: string[], xid: string, plan: Plan): Plan {
+  const isHttp = (url: unknown): boolean => typeof url === "string" && /^https?:/i.test(url);
+  const steps = Array.isArray(plan.steps) ? plan.steps : []; // the cluster reports a malformed plan
+  if (!key || !steps.some((step) => isHttp(step.actionUrl) || isHttp(step.compensateUrl))) return plan;
+  return { signingKey: deriveSenderKey(key, xid), ...plan };
+}
+
+export function signQuery(key: string, xid: string, form: string): string {
+  return signLines(key, ["assent-query", xid], form);
+}
+
+/** Decodes the header of an xid, a branch or a namespace. */
+export function readId(headers: IncomingHttpHeaders, name: string): string {
+  return readHeader(headers, "encoding") === "percent"
+    ? unescape(readHeader(headers, name))
+    : readHeader(headers, name);
+}
+
 export function readHeader(headers: IncomingHttpHeaders, name: string): string {
   return String(headers[`assent-${name}`] ?? "");
 }
@@ -41,6 +69,19 @@ export function signCallback(
   body: Uint8Array,
 ): string {
   return signLines(key, [sentMs, "POST", path, ...SIGNED_HEADERS.map((name) => readHeader(headers, name))], body);
+}
+
+/** Whether the header `Assent-NAME` is a recent signature of a call to one of `paths`, with one of `keys`. */
+export function verifyCall(
+  name: "signature" | "sender-signature",
+  keys: string[],
+  paths: string[],
+  headers: IncomingHttpHeaders,
+  body: Uint8Array,
+): boolean {
+  const [, sentMs, hash] = /^t=(\d{1,16}),(?:.*,)?v3=([0-9a-f]{64})/.exec(readHeader(headers, name)) ?? [];
+  if (!sentMs || !hash || Math.abs(Date.now() - Number(sentMs)) > MAX_SIGNATURE_AGE_MS) return false;
+  return keys.some((key) => paths.some((path) => isSameHash(signCallback(key, sentMs, path, headers, body), hash)));
 }
 
 /** The target is decoded, because clients, proxies and servers encode it differently. */

@@ -1,8 +1,8 @@
 import type { Client } from "./client.js";
 import { Once } from "./context.js";
-import type { Database } from "./database.js";
+import { type Database, readText } from "./database.js";
 import { describe } from "./errors.js";
-import { Local, type RowKey, STATE, WHERE_KEY } from "./local.js";
+import { DURABLE, Local, type Proof, type RowKey, STATE, WHERE_KEY } from "./local.js";
 import { drawHex } from "./signature.js";
 
 const CREATE = {
@@ -26,11 +26,15 @@ export interface Location {
   identity: string;
 }
 
+function formatSeconds({ dialect }: Database<unknown>, time: string): string {
+  return dialect === "postgresql" ? `cast(extract(epoch from ${time}) as bigint)` : `unix_timestamp(${time})`;
+}
+
 async function readLocation(local: Local<unknown>): Promise<Location | undefined> {
   const name = local.isPostgresql ? "current_database()" : "database()";
-  const statement = `select ${name} as name, concat(token) as identity from assent_branch ${WHERE_KEY}`;
+  const statement = `select concat(${name}) as name, concat(token) as identity from assent_branch ${WHERE_KEY}`;
   const row = await local.readRow(statement, OWN_XID, "database");
-  return row && { database: String(row.name), identity: String(row.identity) };
+  return row && { database: readText(row.name), identity: readText(row.identity) };
 }
 
 export async function checkLocation(local: Local<unknown>, theirs: Location): Promise<void> {
@@ -42,15 +46,32 @@ export async function checkLocation(local: Local<unknown>, theirs: Location): Pr
   }
 }
 
+/** Inserts a caller's row. With `here`, it does so only in that database. */
+export function describeCallerRow(isPostgresql: boolean, { xid, branch }: RowKey, here?: Location): Proof {
+  const name = isPostgresql ? "current_database()" : "database()";
+  const source = here ? `from assent_branch ${WHERE_KEY} and token = ${BigInt(here.identity)} and ${name} = ?` : "";
+  return {
+    statement: `insert into assent_branch (xid, branch, state, token) select ?, ?, ${STATE.done}, 0 ${source}
+      ${isPostgresql ? `returning ${DURABLE}` : ""}`,
+    values: here ? [xid, branch, OWN_XID, "database", here.database] : [xid, branch],
+    failure: "the caller's transaction is in another database than the pool for steps",
+  };
+}
+
 /** Creates and prunes the table of guard rows. Call its methods outside the pool for steps. */
 export class GuardTable {
   readonly #location = new Once<Location>();
   readonly #clusterRow = new Once<RowKey>();
+  readonly #hasResults = new Once<boolean>();
 
   constructor(
     private readonly database: Database<unknown>,
     private readonly client: Client,
   ) {}
+
+  get knownLocation(): Location | undefined {
+    return this.#location.value;
+  }
 
   #findLocation(): Promise<Location | undefined> {
     return Local.run(this.database, readLocation).catch(() => undefined);
@@ -79,6 +100,23 @@ export class GuardTable {
     });
   }
 
+  /** Whether the table has the column `result`. */
+  canKeepResults(): Promise<boolean> {
+    const statement = `select * from assent_branch ${WHERE_KEY}`;
+    return this.#hasResults.get(() =>
+      Local.run(
+        this.database,
+        async (local) => "result" in ((await local.readRow(statement, OWN_XID, "database")) ?? {}),
+      ),
+    );
+  }
+
+  /** The same as `recordCluster()`, for a caller, which must not wait for a second connection. */
+  async recordClusterWithin(local: Local<unknown>): Promise<void> {
+    if (this.#clusterRow.value) return;
+    await local.put({ xid: OWN_XID, branch: `cluster ${await this.client.readIdentity()}` }, STATE.none);
+  }
+
   /** Makes sure that the table has this cluster's row, whose token stops other clusters from pruning what it needs. */
   recordCluster(): Promise<RowKey> {
     return this.#clusterRow.get(async () => {
@@ -94,30 +132,31 @@ export class GuardTable {
     const { xid, branch } = await this.recordCluster();
     const { olderThanMs } = await this.client.request<{ olderThanMs: number }>("GET", "/service/prune-age");
     return Local.run(this.database, async (local) => {
-      // The rows are dated by the database's clock.
-      const now = local.isPostgresql ? "cast(extract(epoch from now()) as bigint)" : "unix_timestamp()";
+      const now = formatSeconds(this.database, "now()"); // the rows are dated by the database's clock
       const take = `update assent_branch set token = ${now} - ?, update_time = now() ${WHERE_KEY}
         and (token = 0 or update_time < now() - interval '1' day)`;
       if ((await local.query(take, Math.ceil(olderThanMs / 1000), xid, branch)).count === 0) return 0;
       const row = await local.readRow(
-        `select ${now} - min(token) as age from assent_branch where xid = ? and branch like 'cluster %'`,
+        `select concat(${now} - min(token)) as age from assent_branch where xid = ? and branch like 'cluster %'`,
         xid,
       );
-      return Number(row?.age ?? 0);
+      return Number(readText(row?.age));
     });
   }
 
   /** Reads keys without a lock and deletes by the primary key, because MySQL would lock every row that it examines. */
   async prune(signal: AbortSignal): Promise<void> {
     const age = await this.#planPruning();
-    const isExpired = `state > 0 and branch not like 'consumer:%' and update_time < now() - interval '${age}' second`;
+    const elapsed = `${formatSeconds(this.database, "now()")} - ${formatSeconds(this.database, "update_time")}`;
+    const isExpired = `state > 0 and update_time < now() - interval '${age}' second
+      and (branch not like 'consumer:%' or token > 0 and ${elapsed} > token)`;
     const page = `select xid, branch from assent_branch where xid >= ? and ${isExpired} order by xid, branch limit ${PAGE_ROWS}`;
-    for (let after: unknown = ""; age > 0 && after !== undefined && !signal.aborted;) {
-      after = await Local.run(this.database, async (local) => {
+    for (let after: string | undefined = ""; age > 0 && after !== undefined && !signal.aborted;) {
+      after = await Local.run(this.database, async (local): Promise<string | undefined> => {
         const { rows } = await local.query(page, after);
         for (const { xid, branch } of rows)
-          await local.query(`delete from assent_branch ${WHERE_KEY} and ${isExpired}`, xid, branch);
-        return rows[PAGE_ROWS - 1]?.xid;
+          await local.query(`delete from assent_branch ${WHERE_KEY} and ${isExpired}`, readText(xid), readText(branch));
+        return rows.length < PAGE_ROWS ? undefined : readText(rows.at(-1)?.xid);
       });
     }
   }

@@ -2,7 +2,7 @@ import { inspect, isDeepStrictEqual } from "node:util";
 
 import { runCaller } from "./caller.js";
 import type { Cluster, Fields } from "./client.js";
-import { runInContext } from "./context.js";
+import { runDetached, runInContext } from "./context.js";
 import type { Core } from "./core.js";
 import { RolledBack } from "./errors.js";
 import type { RowKey } from "./local.js";
@@ -25,7 +25,8 @@ class Simulation<Tx> implements Cluster {
       const step = this.core.steps.get(registered.step);
       const body = registered.keepResult ? { ...registered, resultKind: "JSON" } : registered.payload;
       for (let i = 0; step && i < 2 && (op === "cancel" || step.confirm); i++) {
-        await runCallback(this.core, step, op, registered, body).catch((error: unknown) => this.failures.push(error));
+        const callback = runDetached(() => runCallback(this.core, step, op, registered, structuredClone(body)));
+        await callback.catch((error: unknown) => this.failures.push(error));
       }
     }
   }
@@ -52,9 +53,11 @@ export async function checkSteps<Tx, State>(
 ): Promise<State> {
   const run = async (mayCommit: boolean): Promise<State> => {
     const simulation = new Simulation(core, mayCommit);
-    await runInContext({ simulation }, () => runCaller(core, work, {})).catch((error: unknown) => {
-      if (!(error instanceof RolledBack && error.cause === REFUSAL)) throw error;
-    });
+    await runInContext({ simulation }, () => runCaller(core, (local) => local.lend(work), {})).catch(
+      (error: unknown) => {
+        if (!(error instanceof RolledBack && error.cause === REFUSAL)) throw error;
+      },
+    );
     if (simulation.failures.length > 0) throw simulation.failures[0];
     if (simulation.steps.length === 0) throw new Error("the work of checkSteps() has called no step");
     return observe();

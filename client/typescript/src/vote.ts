@@ -1,0 +1,162 @@
+// The headers with which a called service responds to its caller.
+import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
+
+import { readContext } from "./context.js";
+import { shortenFailure, type Transaction } from "./transaction.js";
+
+const NAMES = ["vote", "begun", "ran-step", "announced", "confirms", "failed-step", "refusal"] as const;
+const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE"];
+
+/** By the headers' names without `Assent-`. An absent one is empty, and one with different values has a comma. */
+type Vote = Record<(typeof NAMES)[number], string>;
+
+function collectVote(readHeader: (name: string) => string | number | string[] | null | undefined): Vote {
+  const read = (name: string): string =>
+    [...new Set(String(readHeader(`assent-${name}`) ?? "").split(/, */))].join(", ");
+  return Object.fromEntries(NAMES.map((name) => [name, read(name)])) as Vote;
+}
+
+function isSuccess(status: number): boolean {
+  return status < 300 || status === 303 || status === 304;
+}
+
+function isContradictory(transaction: Transaction, id: string, status: number, vote: Vote): boolean {
+  return (
+    NAMES.some((name) => name !== "refusal" && vote[name].includes(",")) ||
+    (vote.vote === `${id}=commit` && (!isSuccess(status) || vote["failed-step"] !== "")) ||
+    (vote["ran-step"] !== "" && vote.begun === "false") ||
+    (vote.vote !== "" && !vote.vote.startsWith(`${id}=`)) ||
+    (vote.announced !== "" && vote.announced !== transaction.announcement?.fields.callerBranch)
+  );
+}
+
+/** Returns whether the cluster must be asked if the transaction has begun. */
+function applyVote(transaction: Transaction, id: string, method: string, status: number, vote: Vote): boolean {
+  const isValid = !isContradictory(transaction, id, status, vote);
+  const isEmpty = isValid && (vote.begun === "false" || (!vote.begun && vote.vote === `${id}=empty`));
+  if (!isEmpty || !SAFE_METHODS.includes(method)) transaction.noteConfirmation(vote.announced);
+  if (isValid && vote.vote === `${id}=commit`) {
+    transaction.hasRunStep ||= vote["ran-step"] !== "";
+    transaction.hasConfirms ||= vote.confirms !== "";
+    if (vote.begun && !isEmpty) transaction.noteBegin(vote.begun === "true" ? "" : vote.begun);
+    return !vote.begun;
+  }
+  const isHeuristic = vote.vote === `${id}=heuristic` || (isValid && status < 300 && !vote.vote && !vote.begun);
+  transaction.unvoted.add(id);
+  transaction.isHeuristic ||= isHeuristic;
+  if (isHeuristic || !isEmpty) {
+    const failed = new URLSearchParams(vote["failed-step"]);
+    const branch = failed.get("branch");
+    if (isValid && branch) transaction.failedStep ??= { branch, message: failed.get("message") ?? "" };
+    transaction.mayHaveBegun = true;
+    const problem = isValid ? "without a vote" : "with contradictory headers";
+    transaction.fail(new Error(`the request ${id} has got the status ${status} ${problem}. ${vote.refusal}`));
+  }
+  return false;
+}
+
+/** Records what the response to the request `id` says. */
+export async function readVote(
+  transaction: Transaction,
+  id: string,
+  method: string,
+  response: Response,
+): Promise<void> {
+  const vote = collectVote((name) => response.headers.get(name));
+  if (!applyVote(transaction, id, method, response.status, vote)) return;
+  try {
+    if (!(await transaction.askIfBegun()) && vote["ran-step"])
+      throw new Error(
+        "a service has run a step that this cluster lacks: all services must use one cluster and namespace",
+      );
+  } catch (error) {
+    transaction.mayHaveBegun = true;
+    transaction.fail(error);
+  }
+}
+
+/** Returns the headers of the vote, and the status that is left of the handler's. */
+function decideVote(transaction: Transaction, status: number): [number, Partial<Vote>] {
+  const { requestId, incarnation, failure, failedStep, announcement } = transaction;
+  // A step that has failed before its registration also prevents the caller's commit.
+  const mayHaveBegun = transaction.mayHaveBegun || failure !== undefined;
+  const vote: Partial<Vote> = { begun: (mayHaveBegun && incarnation) || String(mayHaveBegun) };
+  if (announcement && transaction.isConfirmed) vote.announced = announcement.fields.callerBranch;
+  if (failedStep)
+    vote["failed-step"] = String(new URLSearchParams({ ...failedStep, message: shortenFailure(failedStep.message) }));
+  if (transaction.isHeuristic) {
+    vote.vote = `${requestId}=heuristic`;
+  } else if (isSuccess(status) && !failure) {
+    vote.vote = `${requestId}=commit`;
+    if (transaction.hasRunStep) vote["ran-step"] = "true";
+    if (transaction.hasConfirms) vote.confirms = "true";
+  } else if (status === 404 && !mayHaveBegun) {
+    vote.vote = `${requestId}=empty`;
+  }
+  if (transaction.isRepeated)
+    return [
+      409,
+      { ...vote, refusal: "this request has been delivered before: repeat the caller's transaction instead" },
+    ];
+  if (!isSuccess(status) || !failure) return [status, vote];
+  return [
+    500,
+    { ...vote, refusal: "a step or a further request has failed, was not awaited, or has lost its context" },
+  ];
+}
+
+/** A gateway may have forwarded this very request, and copied the headers of its response. */
+function readCopiedVote(transaction: Transaction, response: ServerResponse, status: number): void {
+  const vote = collectVote((name) => response.getHeader(name));
+  const { requestId } = transaction;
+  if (vote.vote ? !vote.vote.includes(`${requestId}=`) : !vote.begun || transaction.hasSentRequest) return;
+  if (applyVote(transaction, requestId, response.req.method ?? "", status, vote)) transaction.mayHaveBegun = true;
+}
+
+/**
+ * A handler that responds in the context of another open request has lost its own, as in the callback of a pool. If it
+ * has no step, whereas the other has got one meanwhile, that step may be the handler's.
+ */
+function checkContext(transaction: Transaction, arrivedAt: number): void {
+  const other = readContext().transaction;
+  if (!other || other === transaction || other.isEnded || transaction.started > 0 || other.lastImplicitAt < arrivedAt)
+    return;
+  const error = new Error("a step may have joined the transaction of another request: give it its own request");
+  for (const one of [transaction, other]) one.fail(error);
+}
+
+function setHeaders(response: ServerResponse, given: unknown): void {
+  if (!Array.isArray(given)) {
+    for (const [name, value] of Object.entries((given ?? {}) as OutgoingHttpHeaders))
+      if (value !== undefined) response.setHeader(name, value);
+    return;
+  }
+  const list = (Array.isArray(given[0]) ? given.flat() : given) as string[];
+  for (let i = 0; i < list.length; i += 2) response.removeHeader(list[i] as string);
+  for (let i = 0; i < list.length; i += 2) response.appendHeader(list[i] as string, list[i + 1] as string);
+}
+
+/** Votes when the status is final. Every way to begin a response passes `writeHead()`. */
+export function voteWithStatus(transaction: Transaction, response: ServerResponse): void {
+  const writeHead = response.writeHead.bind(response);
+  const arrivedAt = performance.now();
+  response.writeHead = (given: number, ...rest: unknown[]): ServerResponse => {
+    const message = typeof rest[0] === "string" ? rest[0] : undefined;
+    setHeaders(response, message === undefined ? (rest[1] ?? rest[0]) : rest[1]); // they would replace the vote
+    if (!transaction.isEnded) {
+      readCopiedVote(transaction, response, given);
+      checkContext(transaction, arrivedAt);
+      transaction.end();
+    }
+    const [status, vote] = decideVote(transaction, given);
+    for (const name of NAMES) {
+      if (vote[name]) response.setHeader(`assent-${name}`, vote[name]);
+      else response.removeHeader(`assent-${name}`);
+    }
+    return status === given && message !== undefined ? writeHead(status, message) : writeHead(status);
+  };
+  // The vote of a streamed response cannot be taken back, so at least its body must not end as a success.
+  transaction.onLateWork = (): void => {
+    if (!response.writableEnded && isSuccess(response.statusCode)) response.destroy();
+  };
+}
