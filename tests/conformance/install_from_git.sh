@@ -33,4 +33,4 @@ go run . 2>&1 | grep 'rolled back'
 echo '{"type": "module"}' >package.json
 run_block typescript.md 2
 node --input-type=module -e 'import { Service } from "assent"; import { adaptPg } from "assent/pg";'
-ls node_modules/assent/dist/{index,pg,mysql2}.d.ts
+ls node_modules/assent/dist/{index,pg,mysql2,drizzle,kysely,prisma,typeorm}.d.ts

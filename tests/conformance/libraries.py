@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Runs the tests that call the Go and TypeScript libraries directly, with one node and a PostgreSQL server.
+"""Runs the tests that call the Go and TypeScript libraries directly, with one node and database servers.
 
     libraries.py BUILD [LANGUAGE]"""
+import json
 import os
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parents[1]
 sys.path.append(str(HERE.parent / "lib"))
-from databases import Postgres  # noqa: E402
+from databases import MySql, Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
 
 build, languages = Path(sys.argv[1]).resolve(), sys.argv[2:] or ["go", "typescript"]
@@ -24,7 +25,7 @@ with Postgres() as server, Cluster(build) as cluster:
         for folder in SOURCES / "client/go", HERE / "go":
             subprocess.run(["go", "test", "-race", "-count=1", "-vet=off", "-timeout=5m", "./..."], cwd=folder, check=True)
     if "typescript" in languages:
-        subprocess.run([HERE / "typescript/prepare", build], check=True)
-        subprocess.run("npx tsc --ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --types node types.ts".split(),
-                       cwd=build / "typescript", check=True)
-        subprocess.run(["node", "--test", "library.test.js", "database.test.js"], cwd=build / "typescript", check=True)
+        with MySql() as mariadb:
+            cluster.call("PUT", "/resource/shop-mariadb", mariadb.resource)
+            login = json.dumps({"port": mariadb.port, "user": mariadb.user, "database": mariadb.database})
+            subprocess.run([HERE / "typescript/test", build], env=os.environ | {"MARIADB_LOGIN": login}, check=True)

@@ -1,5 +1,6 @@
 // Mistakes of an application, and what else the conformance suite cannot cause. ../libraries.py runs these tests.
 import assert from "node:assert/strict";
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
@@ -8,6 +9,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { getXid, Service } from "assent";
 import { adaptPg } from "assent/pg";
 import pg from "pg";
+
+import { GuardTable } from "./node_modules/assent/dist/table.js";
 
 const LIMIT = { timeout: 120_000 };
 const doNothing = async () => undefined;
@@ -39,17 +42,11 @@ async function declareTake({ service, callers }, item) {
   return { take: service.declareStep("take", { action: add(-1), compensate: add(1) }), count };
 }
 
-test("the first senders do not wait for each other", LIMIT, async (t) => {
+test("the first senders do not wait for a second connection", LIMIT, async (t) => {
   const { service, steps } = await startService(t);
   const send = (tx) => service.send(tx, "void:", 1);
-  let isConsuming = false;
-  const consumed = service.consume("typescript", { id: "first" }, async (tx) => {
-    isConsuming = true;
-    await waitUntil(t, () => steps.waitingCount > 0);
-    await send(tx);
-  });
-  await waitUntil(t, () => isConsuming);
-  await Promise.all([service.transaction(send), consumed]);
+  const held = await steps.connect();
+  await Promise.all([service.transaction(send), service.transaction(send)]).finally(() => held.release());
 });
 
 test("a step that waits for its caller's lock ends with the transaction", LIMIT, async (t) => {
@@ -71,8 +68,7 @@ test("a step does not commit after its caller's own rollback", LIMIT, async (t) 
   const { take, count } = await declareTake(shop, "ended");
   const order = shop.service.transaction(async (tx) => {
     await take();
-    await tx.query("rollback");
-    await tx.query("begin");
+    await tx.query("rollback").catch(doNothing);
   });
   await assert.rejects(order, { name: "RolledBack", message: /its own transaction/ });
   await waitUntil(t, async () => (await count()) === 5);
@@ -121,4 +117,115 @@ test("a saga is submitted, or started by a commit", LIMIT, async (t) => {
   assert.deepEqual([status, calls], ["COMMITTED", [xid]]);
   const started = await service.transaction((tx) => service.startSaga(tx, plan));
   await waitUntil(t, () => calls.includes(started));
+});
+
+test("a transaction that has ended and begun again is unknown", LIMIT, async (t) => {
+  const { service } = await startService(t);
+  await assert.rejects(service.transaction((tx) => tx.query("select 1; commit; begin")), { name: "OutcomeUnknown" });
+});
+
+test("a commit without steps says whether its result is known", LIMIT, async (t) => {
+  const { service, callers } = await startService(t);
+  const violate = (tx) => tx.query("create temporary table twice (id int unique initially deferred); insert into twice values (1), (1)");
+  await assert.rejects(service.transaction(violate), { name: "RolledBack" });
+  const disconnect = (tx) => callers.query("select pg_terminate_backend($1, 60000)", [tx.processID]);
+  await assert.rejects(service.transaction(disconnect), { name: "OutcomeUnknown", xid: /^tx-/ });
+});
+
+test("a failed send that nobody awaits prevents the commit", LIMIT, async (t) => {
+  const { service } = await startService(t);
+  await assert.rejects(service.transaction(async (tx) => void service.send(tx, "void:", 1n).catch(doNothing)), { name: "RolledBack" });
+});
+
+test("a read-only caller may send a POST", LIMIT, async (t) => {
+  const { service, url } = await startService(t);
+  const fetch = service.createFetch([url]);
+  const read = (tx) => tx.query("set transaction read only").then(() => fetch(url, { method: "POST" }));
+  assert.equal((await service.transaction(read)).status, 200);
+});
+
+test("a caller's row must be in the database of its query", LIMIT, async (t) => {
+  const shop = await startService(t);
+  const { take, count } = await declareTake(shop, "tenant");
+  await shop.service.transaction(() => take());
+  await shop.callers.query("create schema tenant; create table tenant.assent_branch (like assent_branch including all)");
+  const order = shop.service.transaction((tx) => tx.query("set local search_path = tenant").then(() => take()));
+  await assert.rejects(order, { name: "RolledBack", message: /another database/ });
+  await waitUntil(t, async () => (await count()) === 4);
+});
+
+test("the timeout of a transaction bounds its requests", LIMIT, async (t) => {
+  const { service, url } = await startService(t, doNothing);
+  await assert.rejects(service.transaction(() => service.createFetch([url])(url), { timeoutMs: 50 }), /timeout has passed/);
+});
+
+test("a compensation in checkSteps() lacks the caller's context", LIMIT, async (t) => {
+  const [{ service }, tenant] = [await startService(t), new AsyncLocalStorage()];
+  const check = async () => assert.equal(tenant.getStore(), "berlin");
+  const step = service.declareStep("local", { action: check, compensate: check });
+  await assert.rejects(tenant.run("berlin", () => service.checkSteps(() => step(), doNothing)), { actual: undefined });
+});
+
+test("a step in the context of another request needs its own", LIMIT, async (t) => {
+  let first;
+  const shop = await startService(t, (request, response) => {
+    const reserve = () => take(null, request.url === "/explicit" ? request : undefined).then(() => response.end());
+    if (request.url === "/first") first = { response, run: AsyncResource.bind((work) => work()) };
+    else first.run(reserve);
+  });
+  const [{ take, count }, fetch] = [await declareTake(shop, "context"), shop.service.createFetch([shop.url])];
+  const order = (path) => shop.service.transaction(() => fetch(shop.url + path, { method: "POST" })).then(() => "committed", ({ name }) => name);
+  for (const [path, outcome] of [["/explicit", "committed"], ["/implicit", "RolledBack"]]) {
+    first = undefined;
+    const other = order("/first");
+    await waitUntil(t, () => first);
+    assert.equal(await order(path), outcome);
+    first.response.end();
+    assert.equal(await other, outcome);
+  }
+  await waitUntil(t, async () => (await count()) === 4);
+});
+
+test("a streamed response does not hide a step", LIMIT, async (t) => {
+  const shop = await startService(t, async (request, response) => {
+    const early = request.url === "/early" && take().catch(doNothing);
+    response.write("the first part");
+    await (early || take().catch(doNothing));
+    response.end();
+  });
+  const [{ take, count }, fetch] = [await declareTake(shop, "streamed"), shop.service.createFetch([shop.url])];
+  for (const path of ["/early", "/late"])
+    await assert.rejects(shop.service.transaction(async () => (await fetch(shop.url + path, { method: "POST" })).text()), { name: "RolledBack" });
+  assert.equal(await count(), 5);
+});
+
+test("a gateway passes on the vote of a request that it forwards", LIMIT, async (t) => {
+  const stock = await startService(t, (_, response) => take().then(() => response.end()));
+  const { take, count } = await declareTake(stock, "forwarded");
+  const { service, url } = await startService(t, async ({ headers }, response) => {
+    const forwarded = await fetch(stock.url, { method: "POST", headers: Object.entries(headers).filter(([name]) => name.startsWith("assent-")) });
+    response.writeHead(forwarded.status, [...forwarded.headers].filter(([name]) => name.startsWith("assent-")).flat()).end();
+  });
+  const xid = await service.transaction(() => service.createFetch([url])(url, { method: "POST" }).then(getXid));
+  assert.deepEqual([(await service.client.readStatus(xid, 30_000)).status, await count()], ["COMMITTED", 4]);
+});
+
+test("close() waits for a running transaction and its conclusion", LIMIT, async (t) => {
+  const shop = await startService(t);
+  const { take } = await declareTake(shop, "closed");
+  let xid;
+  const order = shop.service.transaction(() => take().then(() => (xid = getXid())));
+  await shop.service.close();
+  assert.match((await shop.service.client.readStatus(xid)).status, /^COMMIT/);
+  await order;
+  await assert.rejects(shop.service.transaction(doNothing), /closed/);
+});
+
+test("a consumer's row is pruned only after its retention", LIMIT, async (t) => {
+  const { service, callers, steps } = await startService(t);
+  for (const [id, keepSeconds] of [["always"], ["long", 2 ** 40], ["short", 60]]) await service.consume("kept", { id }, doNothing, { keepSeconds });
+  await callers.query("update assent_branch set update_time = '2001-01-01' where branch = 'consumer:kept' or branch like 'cluster %'");
+  await new GuardTable(adaptPg(callers, steps), service.client).prune(t.signal);
+  const { rows } = await callers.query("select xid from assent_branch where branch = 'consumer:kept' order by xid");
+  assert.deepEqual(rows, [{ xid: "always" }, { xid: "long" }]);
 });

@@ -4,10 +4,11 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { once } from "node:events";
 import { test } from "node:test";
+import { inspect } from "node:util";
 
 import { Client, OutcomeUnknown, Service } from "assent";
-import { deriveKey, signCallback, signRequest } from "./dist/signature.js";
-import { copyJson } from "./dist/step.js";
+import { deriveKey, deriveSenderKey, signCallback, signQuery, signRequest } from "./node_modules/assent/dist/signature.js";
+import { copyJson } from "./node_modules/assent/dist/step.js";
 
 const KEY = "0123456789abcdef0123456789abcdef";
 const XID = "tx-6b000000000102030405060708090a0b";
@@ -27,6 +28,9 @@ test("signatures are those of the specification", () => {
   const [branch, key] = ["step-0011223344556677", deriveKey(KEY, "reserve", "step-0011223344556677")];
   const headers = { "assent-xid": XID, "assent-incarnation": "09cmn1j3f5fjh500", "assent-branch": branch, "assent-op": "cancel", "assent-token": "7" };
   assert.ok(page.includes(`v3=${signCallback(key, "1800000000000", "/assent/steps/reserve", headers, Buffer.from('{"count":2}'))}`));
+  const [, form, queryHash] = /Assent-Query: (branch=caller-.*),v1=(\w+)/.exec(page);
+  assert.equal(signQuery(KEY, XID, form), queryHash);
+  assert.ok(page.includes(deriveSenderKey(KEY, "order-7")));
   const rows = [...page.matchAll(/^\| `(\/.*)` \| `([0-9a-f]{64})` \|$/gm)];
   assert.equal(rows.length, 4);
   for (const [, targets, hash] of rows) {
@@ -42,7 +46,7 @@ test("wrong settings name their cause", () => {
 });
 
 test("a value that a callback would not get back is refused", () => {
-  for (const value of [new Date(), { price: NaN }, [new Map()], 1n]) assert.throws(() => copyJson(value, "it"), TypeError);
+  for (const value of [new Date(), { price: NaN }, [new Map()], 1n, [undefined], { id: Symbol() }, { toJSON: () => 0 }, new (class Money { #cents = 30; })()]) assert.throws(() => copyJson(value, "it"), TypeError);
   assert.deepEqual(copyJson({ list: [1, null, "a"] }, "it"), { list: [1, null, "a"] });
 });
 
@@ -76,4 +80,15 @@ test("only a stored refusal answers for an earlier attempt", async (t) => {
     const endpoints = [await startNode(t, "aa", 504, "UNKNOWN_OUTCOME"), await startNode(t, "aa", status, "NO")];
     await assert.rejects(new Client({ endpoints }).submit({ steps: [] }), { name });
   }
+});
+
+test("printing a service shows no secret", () => {
+  const service = new Service({ dialect: "postgresql" }, { endpoints: [], keys: [KEY], token: "the-token", tls: { key: "the-key" } });
+  assert.doesNotMatch(inspect(service, { depth: null }) + JSON.stringify(service), new RegExp(`${KEY}|the-token|the-key`));
+});
+
+test("a receiver needs a key, or a declaration", () => {
+  const service = new Service({ dialect: "postgresql" }, { endpoints: [], keys: [] });
+  assert.throws(() => service.declareReceiver("/events", { action: assert.fail }), /ASSENT_PROPAGATION_KEY/);
+  service.declareReceiver("/events", { action: assert.fail, acceptsUnsigned: true });
 });

@@ -1,23 +1,16 @@
-// The service of the conformance suite; ../README.md specifies it. It uses Express and pg for PostgreSQL, and Fastify
-// and mysql2 for MariaDB.
-import { Refused, RolledBack, Service } from "assent";
+// The service of the conformance suite; ../README.md specifies it. By default it uses Express and pg for PostgreSQL, and
+// Fastify and mysql2 for MariaDB.
+import { getXid, Refused, RolledBack, Service } from "assent";
 
-const { DATABASE_KIND, DATABASE_PORT, DATABASE_NAME, DATABASE_USER, PORT, RESOURCE, SERVICES } = process.env;
-const isPostgresql = DATABASE_KIND === "postgresql";
+import { ADAPTER_NAMES, openAdapter } from "./adapters.js";
+import { ROUTERS } from "./routers.js";
+
+const { DATABASE_KIND, DATABASE_PORT, DATABASE_NAME, DATABASE_USER, PORT, RESOURCE, SERVICES, STACK = "" } = process.env;
 const login = { host: "127.0.0.1", port: Number(DATABASE_PORT), database: DATABASE_NAME, user: DATABASE_USER };
+const choose = (names, otherwise) => STACK.split(",").find((word) => names.includes(word)) ?? otherwise;
 
-async function openDatabase() {
-  if (isPostgresql) {
-    const [{ default: pg }, { adaptPg }] = await Promise.all([import("pg"), import("assent/pg")]);
-    // Without a listener, node-postgres ends the process when an idle connection breaks.
-    const createPool = () => new pg.Pool({ ...login, max: 4 }).on("error", (error) => console.error(error.message));
-    return adaptPg(createPool(), createPool());
-  }
-  const [mysql, { adaptMysql2 }] = await Promise.all([import("mysql2/promise"), import("assent/mysql2")]);
-  return adaptMysql2(mysql.createPool({ ...login, connectionLimit: 4 }), mysql.createPool({ ...login, connectionLimit: 4 }));
-}
-
-const service = new Service(await openDatabase(), { resource: RESOURCE });
+const adapter = await openAdapter(choose(ADAPTER_NAMES, "driver"), DATABASE_KIND, login);
+const service = new Service(adapter.database, { resource: RESOURCE });
 const listed = service.createFetch(SERVICES.split(","));
 
 async function request(url, init) {
@@ -27,14 +20,14 @@ async function request(url, init) {
 }
 
 async function record(tx, { id, send, hook }, event) {
-  await tx.query(`insert into journal (id, event) values ${isPostgresql ? "($1, $2)" : "(?, ?)"}`, [id, event]);
+  await adapter.record(tx, id, event);
   if (send) await service.send(tx, send, { id, event }, { key: "journal" });
   if (hook) await request(hook);
 }
 
 const makeAction = (event, makeResult) => async (tx, action) => {
   await record(tx, action, event);
-  if (action.fail) throw new Refused("the step fails");
+  if (action.fail) throw new Refused("the step was told to fail");
   return makeResult?.(action);
 };
 const makeCallback = (makeEvent) => (tx, call) => record(tx, call.argument, makeEvent(call));
@@ -56,47 +49,85 @@ const charge = service.declareStep("charge", {
   alwaysCompensate: true,
 });
 
+service.declareReceiver("/receive", {
+  async action(tx, { id, fail }) {
+    await record(tx, { id }, "received");
+    if (fail) throw new Refused("the step was told to fail");
+  },
+  compensate: (tx, { argument }) => record(tx, { id: argument.id }, "unreceived"),
+});
+
+async function call({ url, actions, key, hook, await: isAwaited = true }) {
+  const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }) };
+  const response = request(url, { method: "POST", headers, body: JSON.stringify({ actions, key }) });
+  if (isAwaited) return response;
+  response.catch((error) => console.error(error.message));
+  if (hook) await request(hook);
+}
+
 const ACTIONS = {
   book,
   hold,
   charge,
-  call: ({ url, actions }) => request(url, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ actions }) }),
+  call,
   send: ({ id, url }, tx) => service.send(tx, url, { id, event: "order" }, { key: "journal" }),
+  saga: ({ steps }, tx) => service.startSaga(tx, { steps: steps.map(({ url, payload }) => ({ actionUrl: url, compensateUrl: url, payload })) }),
   hook: ({ url }) => request(url),
-  sql: ({ sql }, tx) => tx.query(sql),
+  sql: ({ sql }, tx) => adapter.run(tx, sql),
+  savepoint: ({ actions }, tx) => adapter.undo(tx, (inner) => runActions(actions, inner)),
+  commit: (_, tx) => adapter.commit(tx),
   fail: () => Promise.reject(new Error("the action fails")),
 };
 
-async function runActions(actions, tx) {
+/** `within` is a transaction, or the request of a route without one. */
+async function runActions(actions, within) {
   for (const action of actions) {
-    await ACTIONS[action.do](action, tx).catch((error) => {
+    await ACTIONS[action.do](action, within).catch((error) => {
       if (!action.catch) throw error;
     });
   }
 }
 
-const ROUTES = {
-  "/order": ({ id, actions }) =>
-    service.transaction((tx) => record(tx, { id }, "order").then(() => runActions(actions, tx))).then(
-      () => ({ outcome: "committed" }),
-      (error) => (console.error(error.message), { outcome: error instanceof RolledBack ? "rolled back" : "unknown" }),
-    ),
-  "/work": ({ actions }) => runActions(actions),
-  "/consume": ({ id, headers }) => service.consume("journal", headers, (tx) => record(tx, { id }, "consumed")),
-  "/handle": ({ headers, body }) =>
-    service.handleStep(headers, body, { action: makeAction("action", () => "done"), compensate: makeCallback(() => "compensation") }),
-};
-
-const app = isPostgresql ? (await import("express")).default() : (await import("fastify")).default();
-if (isPostgresql) app.use(service.middleware, (await import("express")).json());
-else app.addHook("onRequest", service.fastifyHook);
-app.get("/health", (_, reply) => reply.send({}));
-for (const [path, route] of Object.entries(ROUTES)) {
-  app.post(path, ({ body }, reply) =>
-    route(body).then(
-      (result) => reply.send(result ?? {}),
-      (error) => (console.error(error.message), reply.status(path === "/work" ? 422 : 500).send({})),
-    ),
+async function placeOrder({ id, actions, timeoutMs }) {
+  let xid;
+  const work = async (tx) => {
+    xid = getXid();
+    await record(tx, { id }, "order");
+    await runActions(actions, tx);
+  };
+  const outcome = await service.transaction(work, { timeoutMs }).then(
+    () => "committed",
+    (error) => (console.error(error.message), error instanceof RolledBack ? "rolled back" : "unknown"),
   );
+  return { outcome, xid };
 }
-await app.listen({ host: "127.0.0.1", port: Number(PORT) });
+
+const seenKeys = new Set();
+
+async function work({ actions, key }, request) {
+  if (seenKeys.has(key)) return;
+  if (key) seenKeys.add(key);
+  await runActions(actions, request);
+}
+
+function consume({ id, headers, actions = [], keepSeconds }) {
+  return service.consume("journal", headers, (tx) => record(tx, { id }, "consumed").then(() => runActions(actions, tx)), { keepSeconds });
+}
+
+function handle({ headers, body }) {
+  return service.handleStep(headers, body, { action: makeAction("action", () => "done"), compensate: makeCallback(() => "compensation") });
+}
+
+const makeRoute = (route, status) => (body, request) =>
+  route(body, request).then(
+    (result) => result ?? {},
+    (error) => (console.error(error.message), Promise.reject(Object.assign(new Error("the route has failed"), { status }))),
+  );
+const routes = {
+  "/order": makeRoute(placeOrder, 500),
+  "/work": makeRoute(work, 422),
+  "/work-twice": makeRoute(work, 422),
+  "/consume": makeRoute(consume, 500),
+  "/handle": makeRoute(handle, 500),
+};
+await ROUTERS[choose(Object.keys(ROUTERS), DATABASE_KIND === "postgresql" ? "express" : "fastify")](service, routes, Number(PORT));

@@ -1,4 +1,4 @@
-// What the declarations must accept and refuse. ../libraries.py compiles this file.
+// What the declarations must accept and refuse. ./test compiles this file.
 import type { Service } from "assent";
 
 declare const service: Service<{ run(id: number): Promise<string> }>;

@@ -1,0 +1,19 @@
+// What the recipes of docs/reference/typescript.md take from the application. ./test compiles them with this file.
+import type { Service, Step } from "assent";
+import type { NodePgDatabase } from "drizzle-orm/node-postgres";
+import { integer, pgTable } from "drizzle-orm/pg-core";
+
+const tables = { orders: pgTable("orders", { books: integer() }) };
+
+declare global {
+  const url: string;
+  const schema: typeof tables;
+  const db: NodePgDatabase;
+  const service: Service<Parameters<Parameters<NodePgDatabase["transaction"]>[0]>[0]>;
+  const reserve: Step<number, void>;
+  class AppModule {}
+  class Order {}
+  interface Tables {
+    orders: { books: number };
+  }
+}
