@@ -3,7 +3,7 @@ add_test(NAME python_environment COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/environment
 set_tests_properties(python_environment PROPERTIES TIMEOUT 600 LABELS "python;integration" FIXTURES_SETUP python)
 
 # Three parts run side by side.  python_library has every file that no other test takes.
-set(steps "test_(step.*|deciding_callers|compensations|lookups|workers)")
+set(steps "test_(step.*|announcements|deciding_callers|compensations|lookups|workers)")
 set(participants "test_(adapters|consumers|frameworks|guard|handler_writes|held_blocks|.*_effects|outbox.*|refusals|responses)")
 file(GLOB files RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS test_*.py)
 list(REMOVE_ITEM files test_stacks.py test_interruptions.py)

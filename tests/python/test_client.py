@@ -80,6 +80,25 @@ def test_a_saga_keeps_results_numbers_text_and_trace(assent_node, service):
     assert (service.headers["traceparent"], service.headers["tracestate"]) == (PARENT, "a=1")
 
 
+def test_a_default_guard_accepts_only_what_a_service_with_its_key_has_sent(assent_node, service, monkeypatch):
+    monkeypatch.delenv("ASSENT_PROPAGATION_KEY", raising=False)
+    with service.connect() as db, pytest.raises(ValueError, match="set ASSENT_PROPAGATION_KEY"):
+        assent.Guard().enter(db, assent.Request("POST", "/", {})).__enter__()
+    service.guard = assent.Guard(propagation_key=["o" * 32, "k" * 32], table="received")
+    with assent.Client(assent_node.url, propagation_key="k" * 32) as client, service.connect() as db:
+        assert client.saga([Step(service.url, service.url), Step(f"{service.url}/refuse")], wait=60).status == "ROLLED_BACK"
+        assert client.message([Step(f"{service.url}/?a=b")], xid="消息 1", wait=60).status == "COMMITTED"
+        with client.message_on_commit(db, [Step(service.url)], query_url=service.url) as xid:
+            pass
+        assert client.state(xid, wait=60).status == "COMMITTED"
+    assert service.list_calls() == ["action 01", "compensate 01", "action 01", "action 01"]
+    for key in None, "x" * 32:
+        with assent.Client(assent_node.url, propagation_key=key) as client:
+            xid = client.message([Step(service.url)]).xid
+            until(lambda: "401" in client.request("GET", f"transaction/{xid}").get("lastError", ""), "it is refused")
+    assert len(service.calls) == 4
+
+
 def test_a_refused_saga_is_compensated(assent_client, service):
     steps = [Step(service.url, service.url), Step(f"{service.url}/refuse", service.url)]
     state = assent_client.state(assent_client.saga(steps, xid="..").xid, wait=60)

@@ -13,6 +13,7 @@ from test_guard import expect_silence, make_request
 
 import assent
 from assent._databases import postgresql as _postgresql
+from assent._participants import pruning as _pruning
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
 DRIVERS = [stack for stack in STACKS.args[1]
@@ -223,3 +224,27 @@ def test_a_hook_of_the_first_delivery_may_write(run_consumer, caplog):
 
     with expect_silence(caplog):
         assert run_consumer(test) == 7
+
+
+@pytest.mark.parametrize("server", ["postgresql", "mariadb", "sqlite"])
+def test_a_consumer_deletes_the_rows_whose_retention_has_passed(request, server, monkeypatch, caplog):
+    def deliver(guard, message, **options):
+        with guard.consume(connection, {"id": message}, consumer="credits", **options) as is_first:
+            return is_first
+
+    server, table = request.getfixturevalue(server), f"guard_{secrets.token_hex(4)}"
+    monkeypatch.setattr(_pruning, "PAGE_ROWS", 3)
+    with contextlib.closing(server.connect()) as connection:
+        guard = assent.Guard(table=table)
+        deliver(guard, "a forever")
+        deliver(guard, "b long", keep_seconds=999_999_999)
+        for message in "cdef":
+            deliver(guard, message, keep_seconds=60)
+        server.run(f"insert into {table} (xid, branch, state, token) values ('g', '01', 1, {2**62}), ('h', '01', 1, 1)")
+        server.run(f"update {table} set update_time = '2020-01-01'")
+        guard = assent.Guard(table=table)  # as after an hour
+        assert [deliver(guard, "new", keep_seconds=60) for _ in range(5)] == [True, False, False, False, False]
+        with pytest.raises(ValueError, match="keep_seconds"):
+            deliver(guard, "bad", keep_seconds=0)
+    assert [row[0] for row in server.run(f"select xid from {table} order by xid")] == ["a forever", "b long", "g", "h", "new"]
+    assert not caplog.records

@@ -24,7 +24,8 @@ import assent.httpx
 import assent.requests
 import assent.testing
 from assent._base import call as _call
-from assent._services.propagation import sign
+from assent._base.keys import derive_sender_key
+from assent._services.propagation import format_query, sign, verify_query
 from assent._steps import maintenance as _maintenance
 from assent._steps.steps import derive_key
 
@@ -44,6 +45,13 @@ def test_the_vector_of_a_callback(monkeypatch):
         steps._verify(NAME, assent.Request("POST", "/rewritten", headers, body + b" "))
 
 
+def test_the_vectors_of_a_query_and_a_message():
+    header, keys = re.search(r"Assent-Query: (\S+)", VECTORS)[1], re.findall(r"`(\w{64})`", VECTORS)[-2:]
+    query = verify_query(header, XID, [b"o" * 32, VECTOR_KEY.encode()])
+    assert format_query(query._replace(header=""), XID, VECTOR_KEY.encode()) == header
+    assert [query.signing_key, derive_sender_key(VECTOR_KEY.encode(), "order-7")] == keys
+
+
 def test_the_vectors_of_a_request():
     fields = re.search(r"`(xid=.*?)`", VECTORS)[1].replace("XID", XID)
     hashes = {target: digest for targets, digest in re.findall(r"\| (`/.*`) \| `(\w+)`", VECTORS)
@@ -52,12 +60,13 @@ def test_the_vectors_of_a_request():
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
-def test_an_order_adds_five_statements_and_waits_for_three_requests(shop, proxy, monkeypatch):
+def test_an_order_adds_five_statements_and_waits_only_for_its_steps(shop, proxy, monkeypatch):
     async def order():
         async with shop.decide(business_key="order 17", timeout_ms=500_000):
             await shop.call(shop.saga, 1)
             await shop.call(shop.saga, 1)
 
+    shop.steps._maintenance._probe_url()
     shop.run(order)
     shop.caller.close()  # which waits for the conclusion
     statements, execute = [], psycopg.Cursor.execute
@@ -68,7 +77,7 @@ def test_an_order_adds_five_statements_and_waits_for_three_requests(shop, proxy,
     shop.caller.close()
     own = [sql.split()[0] for sql in statements if "account" not in sql and "TimeZone" not in sql]
     assert own == ["insert", "update", "insert", "update", "insert"]
-    assert list_requests(proxy) == ["step", "step", "delegate", "conclude"]
+    assert list_requests(proxy) == ["step", "step", "conclude"]
     stored = shop.caller.request("GET", f"transaction/{shop.tx.xid}")
     assert (stored["status"], stored["businessKey"], stored["timeoutMs"]) == ("COMMITTED", "order 17", 500_000)
 
@@ -89,7 +98,7 @@ def test_requests_without_a_step_get_no_time_limit(shop, proxy):
             assert (shop.stock.send().headers["Assent-Begun"], tx._deadline) == ("false", None)
 
     shop.run(work)
-    assert (shop.has_order(), proxy.seen) == (True, [])
+    assert (shop.has_order(), list_requests(proxy), shop.tx._deadline) == (True, ["delegate"], None)
 
 
 @for_kinds(SYNCHRONOUS)
@@ -273,12 +282,17 @@ def test_rows_are_pruned_once_no_cluster_needs_them(shop, monkeypatch):
 @for_kinds(["fastapi-psycopg-postgresql"])
 @pytest.mark.parametrize("owner", ["itself", "another service", "nobody"])
 def test_a_wrong_url_is_reported(shop, monkeypatch, caplog, owner):
-    monkeypatch.setattr(_maintenance, "PROBE_ATTEMPTS", 1)
+    monkeypatch.setattr(_maintenance, "PROBE_PATIENCE_SECONDS", 0)
+    monkeypatch.setattr(_maintenance, "alarms", types.SimpleNamespace(set=lambda _, at: repetitions.append(at), clear=id))
+    repetitions = []
     with servers.serve(lambda request: (200, b'{"service": "other"}') if owner != "nobody" else (404, b"")) as url:
         shop.steps._settings = shop.url if owner == "itself" else url, [KEY.encode()]
-        shop.steps._maintenance._probe_url()
-    assert ("cannot reach this service" in caplog.text, "another service" in caplog.text) == (
+        for _ in range(2):
+            shop.steps._maintenance._probe_url()
+    assert (caplog.text.count("cannot reach this service"), "another service" in caplog.text) == (
         owner != "itself", owner == "another service")
+    is_reached = shop.steps._maintenance.is_reached_by(shop.client.cluster_identity())
+    assert (is_reached, len(repetitions)) == ((True, 0) if owner == "itself" else (False, 2))
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
@@ -289,7 +303,11 @@ def test_the_pytest_plugin_stops_the_work_in_the_background(shop, monkeypatch):
     assert jobs == []
     maintenance.is_enabled = True
     maintenance.start(None, is_serving=True)
+    maintenance.start(None)
     assert jobs == ["_probe_url", "_prune_tables"]
+    monkeypatch.setattr(_maintenance.os, "getpid", lambda: -1)  # as in a worker of a server that has preloaded the service
+    maintenance.start(None)
+    assert jobs == ["_probe_url", "_prune_tables"] * 2
 
 
 @pytest.mark.parametrize("options, expected", [({}, ["last"]), ({"independent": True}, ["undone", "last"])])

@@ -158,7 +158,7 @@ def test_an_enclosing_transaction_decides(shop, proxy, commits):
                 commits or fail(None)
 
     shop.run(work)
-    assert "conclude" in list_requests(proxy)
+    assert ("conclude" if commits else "rollback") in list_requests(proxy)
     shop.verify(commits)
 
 

@@ -4,30 +4,37 @@ import socket
 import ssl
 import threading
 
-import h11
 import pytest
 
 from assent._base.blocking import run
 from assent._protocol import http
 
-REQUEST = h11.Request(method="GET", target="/", headers=[("Host", "node")])
+REQUEST = http.Request("GET", "/", {b"Host": b"node"}, b"")
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 CHUNKED = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n"
 
 
-def read(data):
+def read(data, size=5):
     async def receive():
         return next(parts, b"")
 
-    parts, parser = (data[start:start + 5] for start in range(0, len(data), 5)), h11.Connection(h11.CLIENT)
-    parser.send(REQUEST)
-    return run(http.read_response(parser, receive))
+    parts = (data[start:start + size] for start in range(0, len(data), size))
+    return run(http.receive_response("GET", receive))
 
 
-def test_a_response_is_read_in_pieces():
-    assert read(OK) == (200, {"Content-Length": "2"}, b"{}")
-    assert read(CHUNKED) == (200, {"Transfer-Encoding": "chunked"}, b"{}")
-    assert read(b"HTTP/1.1 502 Bad Gateway\r\n\r\nto the end") == (502, {}, b"to the end")
+@pytest.mark.parametrize("size", [5, 1000])
+def test_a_response_is_read_whole_or_in_pieces(size):
+    assert read(OK, size) == ((200, {"Content-Length": "2"}, b"{}"), True)
+    assert read(CHUNKED, size) == ((200, {"Transfer-Encoding": "chunked"}, b"{}"), True)
+    assert read(b"HTTP/1.1 502 Bad Gateway\r\n\r\nto the end", size) == ((502, {}, b"to the end"), False)
+    assert read(OK.replace(b"OK\r\n", b"OK\r\nconnection: close\r\n"), size)[1] is False
+
+
+def test_only_an_unambiguous_response_bypasses_the_parser():
+    assert http.parse_plain_response(OK) is not None
+    added = b"Content-Length: 3", b"Transfer-Encoding: chunked", b" folded", b"Name: value "
+    for data in OK + b"more", OK[:-1], *(OK.replace(b"OK\r\n", b"OK\r\n%b\r\n" % line) for line in added):
+        assert http.parse_plain_response(data) is None
 
 
 def test_an_incomplete_or_malformed_response_is_an_error():
@@ -55,12 +62,12 @@ def test_a_connection_is_reused_until_it_is_closed_or_times_out(is_async):
                 assert closed.acquire(timeout=90)
                 for _ in range(2 * is_async):  # one turn of the loop finds the end of the stream, and reports it after this task
                     await asyncio.sleep(0)
-            assert (await pool.exchange(address, REQUEST, b"", 90)).content == b"{}"
+            assert (await pool.exchange(address, REQUEST, 90)).content == b"{}"
         with pytest.raises(TimeoutError):
-            await pool.exchange(address, REQUEST, b"", 0.05)
+            await pool.exchange(address, REQUEST, 0.05)
         listener.close()
         with pytest.raises(http.NotConnected):
-            await pool.exchange(address, REQUEST, b"", 90)
+            await pool.exchange(address, REQUEST, 90)
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address, closed = http.Address(*listener.getsockname(), False), threading.Semaphore(0)

@@ -29,8 +29,9 @@ from ._databases.hook_threads import watch_shutdown
 from ._integrations.django.hooks import replace_method
 from ._integrations.django.steps import DjangoAlias
 from ._integrations.django.steps import get_steps as _get_steps
-from ._services.joined import JoinedRequest, Stack, record_exception
+from ._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, record_exception
 from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
+from ._services.votes import VOTE_HEADERS
 from ._steps.declaration import CALLER, PROBE, Options
 from ._steps.steps import PATH
 
@@ -237,13 +238,17 @@ class JoinMiddleware:
         if not isinstance(self._client, Client):
             raise ImproperlyConfigured("ASSENT_CLIENT must be an assent.Client: Django's transactions are synchronous")
         if self._has_url:
-            _get_steps()._maintenance.start(self._client._transport, is_serving=True)
+            _get_steps()._maintenance.start(self._client._transport, is_serving=True, may_fork=True)
 
     def __call__(self, request: HttpRequest) -> Any:
+        if self._has_url:
+            _get_steps()._maintenance.start(self._client._transport)
         found = PATH.search(request.path_info) if self._has_url else None
         if found and (self._steps or found[1] in (CALLER, PROBE)):
-            status, body = run(_get_steps()._respond(found[1], read_request(request)))
-            return HttpResponse(body, status=status, content_type="application/json" if status == 200 else "text/plain")
+            answer = run(_get_steps()._respond(found[1], read_request(request)))
+            return HttpResponse(answer.body, status=answer.status, headers=answer.list_headers())
+        if is_joined_already(request.META, request.headers):
+            return self._get_response(request)
         scope = get_handler_scope() or Scope(current.get())
         scope.occupies_worker = not hasattr(request, "scope")  # with ASGI, each request has a thread of its own
         with enter_scope(scope):
@@ -265,6 +270,7 @@ class JoinMiddleware:
         return self._get_response(request)
 
     def _serve_joined(self, request: HttpRequest) -> Any:
+        request.META[JOINED] = True
         joined = JoinedRequest(self._client, self._keys, _convert_request(request, b""))
         try:
             run(joined.begin(self._join, self._steps is not None and not self._aliases))
@@ -273,13 +279,15 @@ class JoinMiddleware:
                 if response.streaming:  # its generator may use the database
                     response.streaming_content = list(response)
                 status = 303 if response.status_code == 302 and hasattr(response, SUCCESS) else response.status_code
-                run(joined.finish(status, response.get("Location", "")))
+                run(joined.finish(status, response.headers))
             except BaseException as error:
                 if not (isinstance(error, Refused) and joined.headers):  # or it has ended
                     run(joined.roll_back(error))
                 raise
         except Refused as refusal:  # Django has turned those of the view into responses
             response = _refuse(str(refusal), refusal.status)
+        for name in VOTE_HEADERS:
+            del response[name]
         for name, value in joined.list_headers().items():
             response[name] = value
         return response

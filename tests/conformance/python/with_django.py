@@ -1,4 +1,5 @@
 """The service with Django, on mysqlclient or SQLite.  Each request has a connection of its own."""
+import contextlib
 import json
 import logging
 from os import environ
@@ -6,7 +7,7 @@ from os import environ
 import httpx
 from django.conf import settings
 from django.core.asgi import get_asgi_application
-from django.db import connection
+from django.db import connection, transaction
 from django.http import JsonResponse
 from django.urls import path
 
@@ -15,7 +16,7 @@ import assent.django
 import assent.httpx
 
 ENGINE = "django.db.backends.sqlite3" if environ["DATABASE_KIND"] == "sqlite" else "django.db.backends.mysql"
-client, guard = assent.Client(), assent.Guard(key=None)
+client, guard, receiver, seen_keys = assent.Client(), assent.Guard(key=None), assent.Guard(), set()
 settings.configure(
     ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], MIDDLEWARE=["assent.django.JoinMiddleware"],
     ASSENT_STEPS=[__name__], ASSENT_CLIENT=client,
@@ -36,7 +37,7 @@ def record(action, event):
 def record_step(action, event):
     record(action, event)
     if action.get("fail"):
-        raise assent.Refused("the step fails")
+        raise assent.Refused("the step was told to fail")
 
 
 @assent.django.saga_step(compensate=lambda action, result: record(action, f"unbook:{result}"), former_names=["reserve"])
@@ -61,7 +62,17 @@ def run_action(action):
         case "book" | "hold" | "charge" as name:
             globals()[name](action)
         case "call":
-            http.post(action["url"], json={"actions": action["actions"]}).raise_for_status()
+            headers = {"Idempotency-Key": action["key"]} if "key" in action else {}
+            body = {name: action[name] for name in ("actions", "key") if name in action}
+            http.post(action["url"], json=body, headers=headers).raise_for_status()
+        case "saga":
+            outbox.start_saga("default", [assent.Step(one["url"], one["url"], one["payload"]) for one in action["steps"]])
+        case "savepoint":
+            with transaction.atomic():
+                run_actions(action["actions"])
+                transaction.set_rollback(True)
+        case "commit":
+            transaction.commit()
         case "send":
             outbox.send("default", action["url"], {"id": action["id"], "event": "order"}, key="journal")
         case "hook":
@@ -82,32 +93,47 @@ def run_actions(actions):
 
 
 def place_order(request):
-    body = json.loads(request.body)
+    body, tx, outcome = json.loads(request.body), None, "committed"
     try:
-        with client.transaction(decided_by="default"):
+        with client.transaction(decided_by="default", timeout_ms=body.get("timeoutMs")) as tx:
             record(body, "order")
             run_actions(body["actions"])
     except Exception as error:
         logging.error("the order has failed: %r", error)
-        return JsonResponse({"outcome": "unknown" if isinstance(error, assent.OutcomeUnknown) else "rolled back"})
-    return JsonResponse({"outcome": "committed"})
+        outcome = "unknown" if isinstance(error, assent.OutcomeUnknown) else "rolled back"
+    return JsonResponse({"outcome": outcome} | ({"xid": tx.xid} if tx else {}))
 
 
 def work(request):
+    if "key" in (body := json.loads(request.body)):
+        if body["key"] in seen_keys:
+            return JsonResponse({})
+        seen_keys.add(body["key"])
     try:
-        run_actions(json.loads(request.body)["actions"])
+        run_actions(body["actions"])
     except Exception as error:
         logging.error("the work has failed: %r", error)
         return JsonResponse({}, status=422)
     return JsonResponse({})
 
 
+@assent.django.participant
+def receive(request):
+    with receiver.enter("default", request) as call:
+        if call.first and call.op == "compensate":
+            record({"id": call.json()["id"]}, "unreceived")
+        elif call.first:
+            record_step({"id": call.json()["id"], "fail": call.json().get("fail")}, "received")
+    return JsonResponse({})
+
+
 def consume(request):
     body = json.loads(request.body)
-    guard.create_table("default")
-    with guard.consume("default", body["headers"], consumer="journal") as is_first:
-        if is_first:
-            record(body, "consumed")
+    with client.transaction(decided_by="default") if body.get("actions") else contextlib.nullcontext():
+        with guard.consume("default", body["headers"], consumer="journal", keep_seconds=body.get("keepSeconds")) as is_first:
+            if is_first:
+                record(body, "consumed")
+                run_actions(body.get("actions", ()))
     return JsonResponse({})
 
 
@@ -121,5 +147,6 @@ def handle(request):
 
 
 urlpatterns = [path("health", lambda request: JsonResponse({})), path("order", place_order), path("work", work),
-               path("consume", consume), path("handle", handle)]
+               path("consume", consume), path("handle", handle), path("receive", receive),
+               path("work-twice", lambda request: assent.django.JoinMiddleware(work)(request))]
 app = get_asgi_application()

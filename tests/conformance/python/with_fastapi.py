@@ -1,4 +1,7 @@
 """The service with FastAPI, SQLAlchemy and asyncpg."""
+import asyncio
+import contextlib
+import functools
 import logging
 from os import environ
 
@@ -14,6 +17,7 @@ import assent.httpx
 URL = "postgresql+asyncpg://{DATABASE_USER}@127.0.0.1:{DATABASE_PORT}/{DATABASE_NAME}".format_map(environ)
 sessions = async_sessionmaker(create_async_engine(URL, pool_size=4, max_overflow=0))
 client, steps, guard = assent.AsyncClient(), assent.Steps(sessions), assent.AsyncGuard(key=None)
+seen_keys, tasks = set(), set()
 outbox = assent.AsyncOutbox(client, environ["RESOURCE"])
 http = assent.httpx.intercept(httpx.AsyncClient(timeout=120, trust_env=False, verify=False), environ["SERVICES"].split(","))
 app = fastapi.FastAPI()
@@ -31,7 +35,7 @@ async def record(session, action, event):
 async def record_step(session, action, event):
     await record(session, action, event)
     if action.get("fail"):
-        raise assent.Refused("the step fails")
+        raise assent.Refused("the step was told to fail")
 
 
 async def unbook(session, action: dict, result: str):
@@ -66,12 +70,34 @@ async def charge(session, action: dict):
     await record_step(session, action, "charge")
 
 
+async def call(action):
+    headers = {"Idempotency-Key": action["key"]} if "key" in action else {}
+    body = {name: action[name] for name in ("actions", "key") if name in action}
+    (await http.post(action["url"], json=body, headers=headers)).raise_for_status()
+
+
+async def start_call(action):
+    tasks.add(task := asyncio.create_task(call(action)))
+    task.add_done_callback(tasks.discard)
+    await http.get(action["hook"])
+
+
 async def run_action(action, session):
     match action["do"]:
         case "book" | "hold" | "charge" as name:
             await globals()[name](action)
         case "call":
-            (await http.post(action["url"], json={"actions": action["actions"]})).raise_for_status()
+            await (call(action) if action.get("await", True) else start_call(action))
+        case "saga":
+            await outbox.start_saga(session, [assent.Step(one["url"], one["url"], one["payload"]) for one in action["steps"]])
+        case "savepoint":
+            savepoint = await session.begin_nested()
+            try:
+                await run_actions(action["actions"], session)
+            finally:
+                await savepoint.rollback()
+        case "commit":
+            await session.commit()
         case "send":
             await outbox.send(session, action["url"], {"id": action["id"], "event": "order"}, key="journal")
         case "hook":
@@ -98,18 +124,24 @@ async def report_health():
 
 @app.post("/order")
 async def place_order(body: dict):
+    tx, outcome = None, "committed"
     try:
-        async with sessions() as session, client.transaction(decided_by=session):
+        options = {"timeout_ms": body["timeoutMs"]} if "timeoutMs" in body else {}
+        async with sessions() as session, client.transaction(decided_by=session, **options) as tx:
             await record(session, body, "order")
             await run_actions(body["actions"], session)
     except Exception as error:
         logging.error("the order has failed: %r", error)
-        return {"outcome": "unknown" if isinstance(error, assent.OutcomeUnknown) else "rolled back"}
-    return {"outcome": "committed"}
+        outcome = "unknown" if isinstance(error, assent.OutcomeUnknown) else "rolled back"
+    return {"outcome": outcome} | ({"xid": tx.xid} if tx else {})
 
 
 @app.post("/work")
 async def work(body: dict):
+    if "key" in body:
+        if body["key"] in seen_keys:
+            return
+        seen_keys.add(body["key"])
     try:
         await run_actions(body["actions"])
     except Exception as error:
@@ -117,13 +149,35 @@ async def work(body: dict):
         return fastapi.Response(status_code=422)
 
 
+inner = fastapi.FastAPI()
+inner.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=client)
+inner.post("/work-twice")(work)
+app.add_route("/work-twice", inner, ["POST"])
+
+
+@functools.cache
+def get_receiver():
+    """The service also runs on the last release, whose guard needs a key."""
+    return assent.AsyncGuard()
+
+
+@app.post("/receive")
+async def receive(request: assent.fastapi.Incoming):
+    async with sessions() as session, get_receiver().enter(session, request) as call:
+        if call.first and call.op == "compensate":
+            await record(session, {"id": call.json()["id"]}, "unreceived")
+        elif call.first:
+            await record_step(session, {"id": call.json()["id"], "fail": call.json().get("fail")}, "received")
+
+
 @app.post("/consume")
 async def consume(body: dict):
-    async with sessions() as session:
-        await guard.create_table(session)
-        async with guard.consume(session, body["headers"], consumer="journal") as is_first:
+    options = {"keep_seconds": body["keepSeconds"]} if "keepSeconds" in body else {}
+    async with sessions() as session, client.transaction(decided_by=session) if body.get("actions") else contextlib.nullcontext():
+        async with guard.consume(session, body["headers"], consumer="journal", **options) as is_first:
             if is_first:
                 await record(session, body, "consumed")
+                await run_actions(body.get("actions", ()), session)
 
 
 @app.post("/handle")

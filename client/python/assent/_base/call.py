@@ -12,6 +12,7 @@ from typing import Any
 
 from .._errors import Refused
 from . import json as _json
+from .keys import derive_sender_key
 from .response import FinalResponse
 
 SIGNED = ("xid", "namespace", "encoding", "branch", "op", "token", "incarnation")
@@ -50,6 +51,7 @@ class Call:
     connection: Any = dataclasses.field(default=None, repr=False, compare=False)
     """The connection of the block, which the guard has opened if it was given a function."""
     _only_waited: bool = dataclasses.field(default=False, repr=False)  # it compensates a step without an action
+    _keep_seconds: int = dataclasses.field(default=0, repr=False)  # the token of a consumer's row
 
     def json(self) -> Any:
         """Parse the body, with fractions as `Decimal`.  None if it is empty."""
@@ -84,23 +86,34 @@ def list_targets(request: Request) -> set[str]:
     return targets
 
 
-def verify_signature(request: Request, keys: Sequence[bytes], may_be_old: bool = False) -> None:
+def verify_signature(
+    request: Request, keys: Sequence[bytes], may_be_old: bool = False, name: str = "Signature"
+) -> None:
     headers = read_headers(request)
-    parts = dict(part.partition("=")[::2] for part in headers.get("signature", "").split(","))
+    parts = dict(part.partition("=")[::2] for part in headers.get(name.lower(), "").split(","))
     signed_ms, given = parts.get("t", ""), parts.get("v3", "")
     if not re.fullmatch(r"[0-9]{1,19}", signed_ms) or not re.fullmatch(r"[0-9a-f]{64}", given):
-        remedy = "set branch-secret on the nodes"
+        remedy = "set branch-secret on the nodes" if name == "Signature" else "give its sender ASSENT_PROPAGATION_KEY"
         if headers.get("op") == "try" and "attempt" not in headers:
             remedy = "an application's own try is unsigned, so authenticate it yourself and guard it with key=None"
-        raise Refused(f"the call has no Assent-Signature with v3: {remedy}", 401)
+        raise Refused(f"the call has no Assent-{name} with v3: {remedy}", 401)
     signed = [headers.get(name, "") for name in SIGNED]
     heads = ("\n".join([signed_ms, request.method, target, *signed, ""]) for target in list_targets(request))
     texts = (head.encode(errors="backslashreplace") + request.body for head in heads)
     digests = (hmac.new(key, text, hashlib.sha256).hexdigest() for text in texts for key in keys)
     if not any(hmac.compare_digest(digest, given) for digest in digests):
-        raise Refused("Assent-Signature does not match: check the key, and that no proxy rewrites the path", 401)
+        raise Refused(f"Assent-{name} does not match: check the key, and that no proxy rewrites the path", 401)
     if not may_be_old and abs(time.time() * 1000 - int(signed_ms)) >= SIGNATURE_AGE_MS_MAX:
-        raise Refused("the time of Assent-Signature is more than five minutes from this clock", 401)
+        raise Refused(f"the time of Assent-{name} is more than five minutes from this clock", 401)
+
+
+def verify_sender(request: Request, keys: Sequence[bytes]) -> None:
+    """`keys` are the propagation keys."""
+    try:
+        xid = parse_id(read_headers(request), "xid")
+    except Refused as refusal:
+        raise Refused(f"the request is not a signed call: {refusal}", 401) from None
+    verify_signature(request, [derive_sender_key(key, xid).encode() for key in keys], name="Sender-Signature")
 
 
 def parse_id(headers: Mapping[str, str], name: str) -> str:

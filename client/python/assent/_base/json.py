@@ -19,6 +19,13 @@ class Encoded:
         """`is_plain` promises that it consists of JSON's types, which saves time."""
         self.text = encode_plain(value) if is_plain else encode(value)
 
+    @classmethod
+    def adopt(cls, text: str) -> Encoded:
+        """`text` is JSON already."""
+        encoded = cls(None)
+        encoded.text = text
+        return encoded
+
     def __repr__(self) -> str:
         return self.text
 

@@ -1,11 +1,26 @@
 """The secret that the services of one transaction share."""
 
+import hmac
 import os
+import sys
 from collections.abc import Sequence
 
 KEY_BYTES_MIN = 32
 
 Key = str | bytes | Sequence[str | bytes]
+
+
+def find_keys(key: Key | None) -> list[bytes]:
+    """Like `read_keys()`, but also from Django's settings, and none if the service has no key."""
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    if key is None and settings is not None and settings.configured:
+        key = getattr(settings, "ASSENT_PROPAGATION_KEY", None)
+    return read_keys(key) if key is not None or os.environ.get("ASSENT_PROPAGATION_KEY") else []
+
+
+def derive_sender_key(key: bytes, xid: str) -> str:
+    """The key with which the cluster signs the calls of one message or saga."""
+    return hmac.digest(key, f"assent-sender\n{xid}".encode(errors="replace"), "sha256").hex()
 
 
 def read_keys(key: Key | None) -> list[bytes]:

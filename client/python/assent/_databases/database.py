@@ -112,6 +112,7 @@ class Database:
     NOW: ClassVar[str]
     UNIX_TIME: ClassVar[str]  # in seconds
     AGO: ClassVar[str] = "now() - interval '{}' second"
+    TOKEN_AGO: ClassVar[str] = "now() - interval token second"
     # Digits or letters that tell apart the tables which one name can stand for on a connection.
     PLACE: ClassVar[str] = "''"
     # UPSERT, unless a condition is false.

@@ -70,8 +70,11 @@ def follow_statement(statement: Statement) -> None:
     elif scope is not None:
         if local is not None:
             local.note_statement(statement.sql)
-        elif scope.decider is statement.connection and ROLLBACK.match(read_start(statement.sql, 64)):
-            scope.fail(ENDED)  # the driver would begin another transaction for the caller's row
+        elif scope.decider is statement.connection:
+            if ROLLBACK.match(start := read_start(statement.sql, 64)):
+                scope.fail(ENDED)  # the driver would begin another transaction for the caller's row
+            elif scope.tx is not None:
+                scope.tx._note_caller_statement(start)
         commands, markers = parse_savepoints(statement.sql), None if local is None else local.markers
         if commands and markers is None:
             follow_savepoints(statement.connection, statement.name_connection(), commands)

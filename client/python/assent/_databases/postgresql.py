@@ -50,6 +50,7 @@ class PostgreSql(Database):
     UPSERT_IF = UPSERT.replace("values (?, ?, ?, ?)", "select ?, ?, {state}, 0 where {condition}")
     PLACE = "cast(pg_catalog.to_regclass('{table}') as oid)"
     NOW = "now()"
+    TOKEN_AGO = "now() - token * interval '1 second'"
     UNIX_TIME = "cast(extract(epoch from now()) as bigint)"
     KINDS = ("postgresql",)
     HAS_SETTINGS = True

@@ -4,6 +4,7 @@ import contextlib
 import re
 import secrets
 import time
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .._base import json as _json
@@ -228,11 +229,18 @@ class Rows:
         await self._store(row, self._initial)
         return "RUN" if self._first == TRIED else "ABORTED" if call.op == "query" else "DUPLICATE"
 
-    async def finish(self) -> bool:
+    async def begin_compensation(self) -> None:
+        """After the verdict EMPTY, if the work may have had an effect outside the database."""
+        await self._replace_state(self._state_key, TOMBSTONE, -CANCELLED)
+
+    def has_compensated(self) -> bool:
+        return self._state == CANCELLED
+
+    async def finish(self, result: str | None = None) -> bool:
         """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
         if self._state >= 0:
             return await self.is_unchanged()
-        return await self._replace_state(self._state_key, self._state, -self._state)
+        return await self._replace_state(self._state_key, self._state, -self._state, result)
 
     async def is_unchanged(self) -> bool:
         """Whether the rows of `enter()` have not been rolled back."""
@@ -262,12 +270,13 @@ class Rows:
             remedy = f"alter table {self._table} add column result {self._database.TEXT}"
             raise Error("INVALID", f"the guard's table cannot store the result of a step: run {remedy}") from error
 
-    async def read_result(self) -> Any:
+    async def read_result(self, decode: Callable[[Any], Any] = _json.decode) -> Any:
         """In a table without that column, the name refers to the outer query."""
         value = "cast(result as binary)" if "mysql" in self._database.KINDS else "result"  # in any character set
-        sql = f"select (select {value} from {self._table} where xid = ? and branch = ?) from (select null as result) r"
+        inner = f"select {value} from {self._table} where xid = ? and branch = ?{self._database.NO_SNAPSHOT}"
+        sql = f"select ({inner}) from (select null as result) r"
         row = await self._database.execute(sql, self._state_key, self._call.branch)
-        return _json.decode(row[0]) if row and row[0] else None
+        return decode(row[0]) if row and row[0] else None
 
     def describe_unfinished(self, state: int) -> Error:
         return Error(
@@ -276,16 +285,17 @@ class Rows:
             f"finished, and a part may be committed: repair the data, then the state {state} in {self._table}",
         )
 
-    async def _replace_state(self, key: str, old: int, new: int) -> bool:
+    async def _replace_state(self, key: str, old: int, new: int, result: str | None = None) -> bool:
         """In one round trip.  False: the row does not have the state `old`."""
         database = self._database
         durable = database.DURABLE if old == TRIED else ""  # no other statement has preceded it
         returning = f" returning state{durable}" if durable or not database.COUNTS_ROWS else ""
+        column, values = ("", ()) if result is None else ("result = ?, ", (result,))
         sql = (
-            f"update {self._table} set state = {new:d}, update_time = {database.NOW} "
+            f"update {self._table} set state = {new:d}, {column}update_time = {database.NOW} "
             f"where xid = ? and branch = ? and state = {old:d}{returning}"
         )
-        found = await database.execute(sql, key, self._call.branch)
+        found = await database.execute(sql, *values, key, self._call.branch)
         if is_replaced := found is not None or database.row_count == 1:
             self._state = new
         return is_replaced
@@ -321,7 +331,7 @@ class Rows:
         """Return the branch's state and largest token before this call."""
         call = self._call
         if not self._has_scope:
-            return await self._lock_plain(call.token)
+            return await self._lock_plain(call.token or call._keep_seconds)
         found, plain = await self._lock_both()
         own = found or Row(SHARED, call.token)
         if own.state not in (SHARED, UNBOUND):

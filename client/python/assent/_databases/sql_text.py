@@ -17,6 +17,7 @@ WRITE = re.compile(
     r"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)"
     rf"\s+(?:(?:ignore|low_priority|only)\s+)*{NAME}"
 )
+COMMIT = re.compile(r"(?:commit|end)\b")
 COMMITTING = re.compile(  # on MySQL
     r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|flush|grant|optimize"
     r"|(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary|\s+prepare)|rename|revoke|start\s+transaction|truncate)\b"

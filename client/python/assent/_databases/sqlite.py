@@ -15,6 +15,7 @@ class Sqlite(Database):
     )
     FOR_UPDATE = ""  # the transaction holds the write lock from its start
     AGO = "datetime('now', '-{} seconds')"
+    TOKEN_AGO = "datetime('now', -token || ' seconds')"
     NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
     UNIX_TIME = "cast(strftime('%s', 'now') as integer)"
 

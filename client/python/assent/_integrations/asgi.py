@@ -8,6 +8,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
 import anyio
+import httpx
 from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import PlainTextResponse, Response
@@ -21,14 +22,14 @@ from .._base.response import FinalResponse
 from .._base.scope import Scope as RequestScope
 from .._base.scope import current, enter_handler_scope, enter_scope, get_handler_scope
 from .._errors import Refused
-from .._services.joined import JoinedRequest, Stack, record_exception
+from .._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, record_exception
 from .._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
+from .._services.votes import VOTE_HEADERS
 from .._steps.steps import BODY_BYTES_MAX, PATH, Steps
 from .._transactions.client import AsyncClient, Client
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
-JOINED = "assent.joined"  # in an ASGI scope
 
 
 def read_request(scope: Scope, body: bytes, **fields: Any) -> Request:
@@ -191,6 +192,7 @@ class JoinMiddleware:
             await self._app(scope, receive, send)
             return
         previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
+        is_joined = is_joined_already(scope, headers)
         current.set(RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
@@ -198,7 +200,7 @@ class JoinMiddleware:
                     await self._app(scope, receive, send)
                 else:
                     await self._serve_callback(scope, receive, send, self._steps, found[1])
-            elif JOINED in scope:  # by the application on which this one is mounted
+            elif is_joined:
                 current.set(previous)
                 await self._app(scope, receive, send)
             elif TRANSACTION_HEADER in headers:
@@ -238,14 +240,12 @@ class JoinMiddleware:
             has_more = message.get("more_body", False)
         request = read_request(scope, bytes(body))
         if steps._is_async(name, request.body):
-            status, content = await steps._respond(name, request)
+            answer = await steps._respond(name, request)
         else:  # all threads of the shared limiter may be waiting for this callback
             self._limiter = self._limiter or anyio.CapacityLimiter(CALLBACK_THREADS)
             respond = functools.partial(steps._respond, name, request)
-            status, content = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=self._limiter)
-        await Response(content, status, media_type="application/json" if status == 200 else "text/plain")(
-            scope, receive, send
-        )
+            answer = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=self._limiter)
+        await Response(answer.body, answer.status, answer.list_headers())(scope, receive, send)
 
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
         """`stack` ends after the response."""
@@ -257,7 +257,8 @@ class JoinMiddleware:
 
         async def respond(message: Message) -> None:
             if message["type"] == "http.response.start":
-                message.setdefault("headers", [])
+                given = message.get("headers", ())
+                message["headers"] = [pair for pair in given if pair[0].decode("latin-1").title() not in VOTE_HEADERS]
                 MutableHeaders(scope=message).update(joined.list_headers())
             await send(message)
 
@@ -268,8 +269,8 @@ class JoinMiddleware:
                 stack.enter_context(joined.watch.share_loop())
             await self._serve_refusing(scope, receive, keep)
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
-            location = Headers(raw=list(start.get("headers", ()))).get("location", "")
-            await self._run(joined.finish(start["status"], location))
+            headers = httpx.Headers(list(start.get("headers", ())), "latin-1")  # which joins repeated ones
+            await self._run(joined.finish(start["status"], headers))
 
         try:
             try:

@@ -5,7 +5,7 @@ import contextlib
 import dataclasses
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from .._base import json as _json
@@ -88,6 +88,15 @@ class Message:
     fields: dict[str, Any]
     step_fields: dict[str, Any]
     xid: str | None = None  # None: it is drawn
+    saga: dict[str, Any] | None = None  # the fields of its submission, in place of `value`
+    signer: Callable[[str], str] | None = None  # derives the `signingKey` from the xid
+
+    def complete(self, xid: str) -> tuple[str | bytes | None, dict[str, Any]]:
+        """Return the value and the fields of its row."""
+        signed = {} if self.signer is None else {"signingKey": self.signer(xid)}
+        if self.saga is not None:
+            return _json.encode(signed | self.saga), self.fields
+        return self.value, self.fields | signed
 
 
 def create_message(url: str, payload: object, key: object, fields: Mapping[str, Any]) -> Message:

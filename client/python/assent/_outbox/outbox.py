@@ -7,24 +7,26 @@ after the end:  notify the leader in the background; it also polls
 
 import asyncio
 import contextlib
+import functools
+import inspect
 import re
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Protocol
 
 from .._base import json as _json
 from .._base.blocking import is_blocking, make_blocking, run
 from .._base.call import Call
 from .._base.integrations import find_integration, list_integrations
-from .._base.scope import warn_once
+from .._base.scope import current, warn_once
 from .._databases.database import Database, read_error_code
 from .._databases.local import enlisted
 from .._databases.postgresql import PostgreSql
 from .._errors import Error, log
 from .._protocol.requests import post_undecided
 from .._protocol.transport import quote
-from .._transactions.client import AsyncClient, BaseClient, Client, Step, list_fields
+from .._transactions.client import AsyncClient, BaseClient, Client, Step, list_fields, list_urls
 from .message import Message, create_message
 from .table import Sender, Table, find_created_table, read_table, stamp_rows
 
@@ -80,9 +82,31 @@ async def check_transaction(sender: Sender) -> None:
             raise ValueError(NO_TRANSACTION)
 
 
+def delay_commit[**P](method: Callable[P, Coroutine[Any, Any, str]]) -> Callable[P, Coroutine[Any, Any, str]]:
+    """A block with `decided_by` cannot commit until the call has ended, also if nothing awaits it."""
+
+    @inspect.markcoroutinefunction
+    @functools.wraps(method)
+    def call(*args: P.args, **options: P.kwargs) -> Coroutine[Any, Any, str]:
+        scope = current.get()
+        if scope is None or (tx := scope.tx) is None or scope.decider is None or scope.failure or not tx._is_open:
+            return method(*args, **options)
+
+        async def run_expected() -> str:
+            try:
+                return await method(*args, **options)
+            finally:
+                tx._accept_vote(token)
+
+        tx._expect_vote(token := object(), f"{method.__name__}() was called, but not awaited in its transaction")
+        return run_expected()
+
+    return call
+
+
 class BaseOutbox[C: BaseClient]:
     def __init__(self, client: C, resource: str) -> None:
-        self._transport = client._transport
+        self._transport, self._find_signer = client._transport, client._find_signer
         self._resource = resource
         self._table: Table | None = None
         with contextlib.suppress(ImportError):  # a send reports an unsupported version
@@ -218,6 +242,7 @@ class BaseOutbox[C: BaseClient]:
 class AsyncOutbox(BaseOutbox[AsyncClient]):
     """`Outbox` for asyncio."""
 
+    @delay_commit
     async def send(
         self,
         /,
@@ -240,9 +265,11 @@ class AsyncOutbox(BaseOutbox[AsyncClient]):
         """
         is_independent = fields.pop("independent", False)
         message = create_message(url, payload, key, fields)
+        message.signer = self._find_signer([url])
         self._add_trace(message.fields)
         return await self._write(transaction, message, key is not None, is_independent)
 
+    @delay_commit
     async def start_saga(
         self, /, transaction: object, steps: Sequence[Step], *, xid: str | None = None, **fields: Any
     ) -> str:
@@ -255,7 +282,7 @@ class AsyncOutbox(BaseOutbox[AsyncClient]):
             raise ValueError("steps is empty: the saga would do nothing")
         saga = _json.name_fields(steps=list_fields(steps), **fields)
         self._add_trace(saga)
-        message = Message(SAGA_URL, _json.encode(saga), None, {}, {}, xid)
+        message = Message(SAGA_URL, None, None, {}, {}, xid, saga, self._find_signer(list_urls(saga["steps"])))
         return await self._write(transaction, message, False, is_independent)
 
 

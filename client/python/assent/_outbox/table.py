@@ -68,13 +68,14 @@ class Table(NamedTuple):
         """Return the row's xid, or None if the connection leads to a copy, or on PostgreSQL to a new owner."""
         suffix = secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
         xid = message.xid or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{suffix}"
+        value, fields = message.complete(xid)
         values = (
             xid,
             message.url,
             message.ordering_key,
-            message.value if isinstance(message.value, str) else None,
-            message.value if isinstance(message.value, bytes) else None,
-            _json.encode(message.fields) if message.fields else None,
+            value if isinstance(value, str) else None,
+            value if isinstance(value, bytes) else None,
+            _json.encode(fields) if fields else None,
             _json.encode(message.step_fields) if message.step_fields else None,
             *build_parent_columns(parent),
         )

@@ -3,24 +3,28 @@
 import codecs
 import contextlib
 import dataclasses
+import enum
 import functools
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from http import HTTPStatus
 
 from .._base.blocking import bind_context, make_blocking, make_blocking_context
-from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_signature
+from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_sender, verify_signature
 from .._base.handler import current_handler
 from .._base.integrations import install_integrations
-from .._base.scope import warn_once
+from .._base.keys import Key, find_keys, read_keys
+from .._base.scope import get_transaction, warn_once
 from .._base.single_use import make_context
-from .._databases.database import GUARD_TABLE, check_table_name
+from .._databases.database import ENDED, GUARD_TABLE, Database, check_table_name
 from .._databases.local import is_connector, open_local
-from .._databases.rows import FIRST_STATES, is_missing_table
+from .._databases.rows import FIRST_STATES, Rows, is_missing_table
 from .._errors import Error, Refused
-from .guarded_block import REFUSALS, GuardedBlock, record_contradiction, run_alone, run_transaction
+from .guarded_block import REFUSALS, GuardedBlock, create_missing_table, record_contradiction, run_transaction
+from .pruning import KEEP_SECONDS_MAX, ConsumerPruning
 from .step_messages import NO_ACTION, Effect, Headers, deliver_step, parse_step
 lazy from .._transactions.client import BaseClient
+lazy from .._transactions.transaction import BaseTransaction
 
 KEY_BYTES_MIN = 16
 UTF16_ASCII = rb"\xff\xfe([ -~\t\r\n]\0)*|\xfe\xff(\0[ -~\t\r\n])*"
@@ -35,6 +39,12 @@ NO_TRY = (
 )
 
 
+class Default(enum.Enum):
+    """Of `key`, for which None has another meaning."""
+
+    NO_SECRET = enum.auto()
+
+
 def parse_key(key: str | bytes) -> bytes:
     """Read a key file's content as the nodes do (common/secret_file.h)."""
     data = key.encode() if isinstance(key, str) else key
@@ -47,7 +57,7 @@ def parse_key(key: str | bytes) -> bytes:
     return data
 
 
-def parse_delivery(headers: Headers, consumer: str) -> Call:
+def parse_delivery(headers: Headers, consumer: str, keep_seconds: int | None) -> Call:
     """A broker's message counts as an action whose xid is its id."""
     named = dict(headers or {})
     found = next((one for name, one in named.items() if str(name).lower() == "assent-message-id"), named.get("id"))
@@ -64,18 +74,61 @@ def parse_delivery(headers: Headers, consumer: str) -> Call:
     for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):
         if not 0 < len(value.encode()) <= limit or re.search(r"[\x00-\x1f\x7f]", value):
             raise ValueError(f"{name} needs 1 to {limit} bytes without control characters")
-    return Call(xid=text, branch=f"consumer:{consumer}", op="action")
+    if keep_seconds is not None and not (type(keep_seconds) is int and 0 < keep_seconds <= KEEP_SECONDS_MAX):
+        raise ValueError(f"keep_seconds must be an int from 1 to {KEEP_SECONDS_MAX}, not {keep_seconds!r}")
+    return Call(xid=text, branch=f"consumer:{consumer}", op="action", _keep_seconds=keep_seconds or 0)
+
+
+def check_delivery(verdict: str, call: Call) -> bool:
+    """Return whether it is the first."""
+    if verdict in REFUSALS:
+        raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
+    return verdict == "RUN"
+
+
+@contextlib.asynccontextmanager
+async def consume_within(tx: BaseTransaction, database: Database, table: str, call: Call) -> AsyncIterator[bool]:
+    """The row is part of the local transaction that decides `tx`."""
+    rows = Rows(database, table, call)
+    tx._expect_vote(rows, f"the consumer of the message {call.xid} has failed")
+    yield (is_first := check_delivery(await rows.enter(), call))
+    if is_first and not await rows.finish():
+        raise Error("CONFLICT", ENDED)
+    tx._accept_vote(rows)
 
 
 class BaseGuard:
-    def __init__(self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE) -> None:
-        """`key` is the content of the nodes' `branch-secret` file, or several.  None accepts unsigned calls."""
-        keys = [key] if isinstance(key, str | bytes) else key
+    def __init__(
+        self,
+        *,
+        key: Key | Default | None = Default.NO_SECRET,
+        propagation_key: Key | None = None,
+        table: str = GUARD_TABLE,
+    ) -> None:
+        """It accepts the messages and sagas of services that share the propagation key.
+
+        key              the content of the nodes' `branch-secret` file, or several, to accept all calls of the
+                         cluster too.  None accepts unsigned calls
+        propagation_key  by default ASSENT_PROPAGATION_KEY, as a setting of Django or in the environment
+        """
+        self._accepts_unsigned, self._is_receiver = key is None, key is Default.NO_SECRET
+        self._propagation_key, self._pruning = propagation_key, ConsumerPruning()
+        keys = None if isinstance(key, Default) else [key] if isinstance(key, str | bytes) else key
         if keys is not None and not keys:
             raise ValueError("the list of keys is empty: pass key=None to accept unsigned calls")
         self._keys = [parse_key(one) for one in keys or ()]
-        self._table = check_table_name(table)
+        self._table, self._has_table = check_table_name(table), False
         install_integrations()
+
+    def _verify(self, request: Request) -> None:
+        if self._accepts_unsigned:
+            return
+        keys = find_keys(self._propagation_key)
+        if not self._keys:
+            return verify_sender(request, keys or read_keys(None))  # which says what is missing
+        with contextlib.suppress(Refused):
+            return verify_sender(request, keys)
+        verify_signature(request, self._keys)
 
 
 class AsyncGuard(BaseGuard):
@@ -113,8 +166,7 @@ class AsyncGuard(BaseGuard):
         if handler is not None and handler.result == "SUCCESS" and handler.status != 202:
             warn_once(AFTER_RESPONSE)  # nothing may read the exception of a background task
             raise Error("CONFLICT", AFTER_RESPONSE)
-        if self._keys:
-            verify_signature(request, self._keys)
+        self._verify(request)
         call = parse_call(request)
         if call.op not in FIRST_STATES:
             raise Refused(f"the guard does not know the operation {call.op!r}", 400)
@@ -122,6 +174,9 @@ class AsyncGuard(BaseGuard):
         request._open_blocks.append(call)
         returning: GuardedBlock | None = None  # whose body has ended without an exception
         try:
+            if self._is_receiver and not self._has_table:
+                await create_missing_table(connection, self._table)
+                self._has_table = True
             local = await open_local(connection)
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
             block.is_delivered = True
@@ -146,21 +201,34 @@ class AsyncGuard(BaseGuard):
         except Error as error:
             if handler is None or returning is None or not returning.defer_failure(error, handler):
                 raise
+        except Exception as error:
+            self._has_table &= not is_missing_table(error)  # the repetition creates it, as for another tenant
+            raise
         finally:
             request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call
             raise Refused(f"{verdict}: {REFUSALS[verdict]}")
 
     @make_context
-    async def consume(self, connection: object, headers: Headers, *, consumer: str) -> AsyncIterator[bool]:
+    async def consume(
+        self, connection: object, headers: Headers, *, consumer: str, keep_seconds: int | None = None
+    ) -> AsyncIterator[bool]:
         """Run the block in one local transaction with the record that `consumer` has handled a broker's message.
 
         Yields True for the first delivery of the message's `id`; do the work only then.  Acknowledge after the block.
-        The table of guard rows is created if it is missing.
+        The table of guard rows is created if it is missing.  `keep_seconds` declares how long the broker may repeat a
+        message, after which its record is deleted.  Within a transaction that `connection` decides, the block is part
+        of that.
         """
         if is_connector(connection):
             raise TypeError("consume() takes a connection, not a function that opens one")
-        call = parse_delivery(headers, consumer)
+        call, tx = parse_delivery(headers, consumer, keep_seconds), get_transaction()
+        if tx is not None and (lent := await tx._lend_database(connection, self._table)):
+            async with consume_within(tx, lent, self._table, call) as is_first:
+                yield is_first
+            return
+        if keep_seconds is not None:
+            await self._pruning.advance(connection, self._table)
 
         async def begin_block() -> str:
             block = GuardedBlock(await open_local(connection), self._table, call)
@@ -173,12 +241,9 @@ class AsyncGuard(BaseGuard):
             except Exception as error:
                 if not is_missing_table(error):
                     raise
-                async with run_alone(connection) as database:
-                    await database.create_guard_table(self._table)
+                await create_missing_table(connection, self._table)
                 verdict = await begin_block()
-            if verdict in REFUSALS:
-                raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
-            yield verdict == "RUN"
+            yield check_delivery(verdict, call)
 
     async def handle_step(
         self,
@@ -196,6 +261,8 @@ class AsyncGuard(BaseGuard):
         result for JSON, or raise `Refused` to fail.  Acknowledge the message to the broker if this method returns.
         It raises `Refused` itself for a message that is no step, or lacks a valid signature.
         """
+        if self._is_receiver:  # a sender's key signs only calls over HTTP
+            raise TypeError("handle_step() needs a guard whose key is the nodes' branch-secret, or None")
         call, transport = parse_step(headers, body, self._keys), client._transport.adapt()
         if (effect := {"action": action, "compensate": compensate}.get(call.op)) is None:
             raise Refused(f"handle_step() has no function for the operation {call.op!r}", 400)

@@ -114,6 +114,18 @@ async def run_alone(connection: object) -> AsyncIterator[Database]:
         yield local.database
 
 
+async def create_missing_table(connection: object, table: str) -> None:
+    """An account that may not create tables cannot run CREATE TABLE IF NOT EXISTS either."""
+    try:
+        async with run_alone(connection) as database:
+            await database.execute(f"select 1 from {table} where xid = ? and branch = ?", "", "")
+    except Exception as error:
+        if not is_missing_table(error):
+            raise
+        async with run_alone(connection) as database:
+            await database.create_guard_table(table)
+
+
 async def enter_alone(connection: object, table: str, call: Call) -> str:
     async with run_alone(connection) as database:
         await database.limit_lock_wait()
@@ -144,6 +156,7 @@ class GuardedBlock:
     is_delivered = False  # its call comes from outside, and is repeated after an exception
     is_sender = False  # of a message, which promises nothing about other databases
     before_commit: Callable[[], Awaitable[object]] | None = None
+    encode_result: Callable[[], str | None] | None = None  # after the flush, for the guard row
 
     def __init__(self, local: Local, table: str, call: Call) -> None:
         self.local = local
@@ -178,6 +191,7 @@ class GuardedBlock:
             reported = verdict
             if verdict == "EMPTY" and self.keeps_empty_work:
                 verdict = "RUN"
+                await self.rows.begin_compensation()
             scope = Block(get_transaction(), is_joined=is_joined, watches=not self.is_sender)
             if handler is not None:
                 handler.adopt_scope(scope)
@@ -205,6 +219,7 @@ class GuardedBlock:
                     if overwrites:
                         await overwrites.check()
                     await scope.check_servers()
+                    result = self.encode_result() if self.encode_result and verdict == "RUN" else None
             except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
                 scope.abandoned += local.list_handles()
@@ -224,7 +239,7 @@ class GuardedBlock:
                 local.runs_hooks = await local.count_writes() <= earlier_writes
             if handler is not None and verdict == "RUN":
                 self._has_written = has_work(scope) or await local.has_written()
-            await self._finish(verdict)
+            await self._finish(verdict, result)
             if verdict == "RUN":
                 check_losses(scope)
                 if self.before_commit is not None:
@@ -276,7 +291,7 @@ class GuardedBlock:
         with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
             database.has_kept_writes |= not (await self.rows.is_unchanged() or await database.has_only_aborted())
 
-    async def _finish(self, verdict: str) -> None:
+    async def _finish(self, verdict: str, result: str | None) -> None:
         database = self.local.database
         if verdict in REFUSALS or (verdict != "RUN" and await database.end_discarding()):
             return
@@ -284,7 +299,7 @@ class GuardedBlock:
             warn_once(NOT_DISCARDED)
         has_transaction = await database.has_transaction()
         try:
-            is_finished = await self.rows.finish()
+            is_finished = await self.rows.finish(result)
         except Exception as error:
             if database.is_closed():
                 raise

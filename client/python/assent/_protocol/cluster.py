@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from .._errors import Error, log
+from .failures import Outage
 
 IDENTITY_HEADER = "Assent-Cluster"
 GENERATION_HEADER = "Assent-Cluster-Generation"
@@ -117,6 +118,7 @@ class Membership:
             raise ValueError(f"{configured!r} is not a cluster identity: copy it from `assentctl status`")
         self.binding: Binding | None = None
         self.verified_at = 0.0  # when a node last reported its cluster
+        self.outage = Outage(len(endpoints))
         self._endpoints = endpoints
         self._configured = configured
         self._source = source

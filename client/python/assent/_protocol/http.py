@@ -1,12 +1,13 @@
 """HTTP/1.1 to the nodes, on connections that are kept open.
 
-h11 writes and parses the messages.  The pools of httpx and httpcore would take more CPU time for each request than
-everything else that a step does.
+The pools of httpx and httpcore would take more CPU time for each request than everything else that a step does, and h11
+alone a fifth of that of an order.  So h11 gets only the responses that differ from a node's usual one.
 """
 
 import asyncio
 import collections
 import contextlib
+import re
 import select
 import socket
 import ssl
@@ -21,12 +22,27 @@ KEEPALIVE_SECONDS = 5.0
 IDLE_MAX = 64  # connections to one node
 HEAD_BYTES_MAX = 1 << 16
 RECEIVE_BYTES = 1 << 16
+UNANSWERED = "the connection was closed before a response"
+PLAIN_HEAD = re.compile(rb"HTTP/1\.1 200 OK\r\n((?:[-0-9A-Za-z]++: [!-~][ -~]*+(?<! )\r\n)++)\r\n")
 
 
 class Address(NamedTuple):
     host: str
     port: int
     uses_tls: bool
+
+
+class Request(NamedTuple):
+    """Its parts have been checked, and contain no line break."""
+
+    method: str
+    target: str
+    headers: dict[bytes, bytes]
+    body: bytes
+
+    def encode(self) -> bytes:
+        lines = b"\r\n".join(map(b": ".join, self.headers.items()))
+        return b"%b %b HTTP/1.1\r\n%b\r\n\r\n%b" % (self.method.encode(), self.target.encode(), lines, self.body)
 
 
 class Response(NamedTuple):
@@ -39,6 +55,30 @@ class NotConnected(OSError):
     """Nothing has been sent."""
 
 
+def parse_plain_response(data: bytes) -> Response | None:
+    """None unless `data` is exactly one successful response with a length, which keeps its connection."""
+    if (head := PLAIN_HEAD.match(data)) is None:
+        return None
+    pairs = [line.partition(": ") for line in head[1].decode().splitlines()]
+    headers, content = {name.title(): value for name, _, value in pairs}, data[head.end() :]
+    is_framed = headers.get("Content-Length") == str(len(content)) and "Transfer-Encoding" not in headers
+    is_kept = headers.get("Connection", "keep-alive") == "keep-alive"
+    return Response(200, headers, content) if is_framed and is_kept and len(headers) == len(pairs) else None
+
+
+async def receive_response(method: str, receive: Callable[[], Awaitable[bytes]]) -> tuple[Response, bool]:
+    """Also return whether the connection can take another request.  Raises OSError."""
+    if not (data := await receive()):
+        raise ConnectionError(UNANSWERED)
+    if (response := parse_plain_response(data)) is not None:
+        return response, True
+    parser = h11.Connection(h11.CLIENT, HEAD_BYTES_MAX)
+    parser.send(h11.Request(method=method, target="/", headers=[("Host", "node")]))  # only for its state
+    parser.send(h11.EndOfMessage())
+    parser.receive_data(data)
+    return await read_response(parser, receive), parser.their_state is h11.DONE and not any(parser.trailing_data)
+
+
 async def read_response(parser: h11.Connection, receive: Callable[[], Awaitable[bytes]]) -> Response:
     """`receive` returns no bytes once the peer has closed the connection.  Raises OSError."""
     status, headers, content = 0, {}, bytearray()
@@ -46,7 +86,7 @@ async def read_response(parser: h11.Connection, receive: Callable[[], Awaitable[
         while not isinstance(event := parser.next_event(), h11.EndOfMessage):
             if event is h11.NEED_DATA:
                 if not (data := await receive()) and not status:
-                    raise ConnectionError("the connection was closed before a response")
+                    raise ConnectionError(UNANSWERED)
                 parser.receive_data(data)
             elif isinstance(event, h11.Response):
                 status = event.status_code
@@ -172,23 +212,21 @@ class Pool:
                 link.close()
         return None
 
-    async def exchange(self, address: Address, request: h11.Request, body: bytes, seconds: float) -> Response:
+    async def exchange(self, address: Address, request: Request, seconds: float) -> Response:
         """`seconds` limits each wait.  Raises OSError."""
-        parser = h11.Connection(h11.CLIENT, HEAD_BYTES_MAX)
-        message = parser.send(request) + parser.send(h11.Data(body)) + parser.send(h11.EndOfMessage())
         if (link := self._take_idle(address)) is None:
             try:
                 link = await self._kind.open(address, self._tls, min(seconds, CONNECT_SECONDS))
             except OSError as error:
                 raise NotConnected(str(error) or type(error).__name__) from error
         try:
-            link.send(message, seconds)
-            response = await read_response(parser, link.receive)
+            link.send(request.encode(), seconds)
+            response, is_reusable = await receive_response(request.method, link.receive)
         except BaseException:
             link.close()
             raise
         idle = self._idle.get(address) or self._idle.setdefault(address, collections.deque())
-        if parser.their_state is h11.DONE and not any(parser.trailing_data) and len(idle) < IDLE_MAX:
+        if is_reusable and len(idle) < IDLE_MAX:
             idle.append((link, time.monotonic()))
         else:
             link.close()

@@ -1,6 +1,7 @@
 """The requests that begin a transaction or report on it, and what the loss of their responses means."""
 
 import contextlib
+import math
 import secrets
 import time
 from collections.abc import Mapping
@@ -10,8 +11,9 @@ from .._base import json as _json
 from .._base.blocking import shield
 from .._base.call import Call
 from .._errors import AlreadyCommitted, Error, OutcomeUnknown, log
+from .failures import UPGRADE
 from .state import State, fetch_state, limit_wait_ms, parse_state
-from .transport import UPGRADE, Transport, quote
+from .transport import Transport, quote
 
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
@@ -45,11 +47,11 @@ async def post_acknowledgement(
 
 
 async def post_undecided(
-    transport: Transport, path: str, timeout: float | None = None, /, **fields: Any
+    transport: Transport, path: str, timeout: float | None = None, due: float | None = None, /, **fields: Any
 ) -> dict[str, Any]:
     """Send a request that precedes the commit.  Even if its response is lost, the transaction has not committed."""
     try:
-        return await transport.request("POST", path, _json.name_fields(**fields), timeout=timeout)
+        return await transport.request("POST", path, _json.name_fields(**fields), timeout=timeout, due=due)
     except OutcomeUnknown as unknown:
         raise Error("UNREACHABLE", unknown.args[0]) from unknown
     except Error as error:
@@ -65,9 +67,9 @@ def check_urls(fields: Mapping[str, Any], **urls: object) -> None:
             raise TypeError(f'{name} is None: pass a URL, or "" for an operation that succeeds without a call')
 
 
-async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
+async def begin_new(transport: Transport, path: str, due: float | None = None, /, **fields: Any) -> dict[str, Any]:
     try:
-        begun = await post_undecided(transport, path, **fields)
+        begun = await post_undecided(transport, path, None, due, **fields)
     except Error as refusal:
         if refusal.code not in ("EXISTS", "TXN_DECIDED") or not fields.get("xid"):
             raise
@@ -90,7 +92,9 @@ async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str,
 async def fetch_last_error(transport: Transport, xid: str) -> str:
     """As the end of a warning.  The body of a response, which follows the colon, may contain business data."""
     with contextlib.suppress(Error):
-        if error := (await transport.request("GET", f"transaction/{quote(xid)}", {}, timeout=1)).get("lastError"):
+        if error := (await transport.request("GET", f"transaction/{quote(xid)}", {}, None, 1, math.inf)).get(
+            "lastError"
+        ):
             return f".  The last call has failed with {error.partition(':')[0][:100]!r}; see assentctl txn show"
     return ""
 
@@ -107,7 +111,7 @@ async def post_report(
     named = _json.name_fields(wait_ms=limit_wait_ms(wait), **fields)
     try:
         with shield():
-            return dict(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
+            return dict(await transport.request("POST", path, named, timeout=REPORT_SECONDS, due=math.inf))
     except (Error, OutcomeUnknown) as error:
         if if_decided and getattr(error, "code", "") == "TXN_DECIDED":
             raise OutcomeUnknown(if_decided, fields["xid"]) from error
@@ -115,11 +119,12 @@ async def post_report(
     return None
 
 
-async def report_heuristic(transport: Transport, xid: str, reason: str, wait: float) -> State | None:
+async def report_heuristic(transport: Transport, xid: str, reason: str, wait: float, **others: Any) -> State | None:
     """Roll back, and record that work may have been committed.  None if the cluster has not accepted that."""
     text = format_reason(reason)
-    fields = _json.name_fields(xid=xid, reason=text, outcome="HEURISTIC", wait_ms=limit_wait_ms(wait))
+    fields = _json.name_fields(xid=xid, reason=text, outcome="HEURISTIC", wait_ms=limit_wait_ms(wait), **others)
     with contextlib.suppress(Error, OutcomeUnknown), shield():
-        return parse_state(await transport.request("POST", "transaction/rollback", fields, timeout=REPORT_SECONDS))
+        found = await transport.request("POST", "transaction/rollback", fields, timeout=REPORT_SECONDS, due=math.inf)
+        return parse_state(found)
     log.error("transaction %r is rolled back, and the cluster has not recorded that %s", xid, text)
     return None

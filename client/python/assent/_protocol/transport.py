@@ -5,24 +5,27 @@ import contextlib
 import copy
 import functools
 import itertools
+import math
 import os
 import random
+import re
 import secrets
 import ssl
 import time
 import urllib.parse
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
-import h11
 import httpx
 
 from .._base import json as _json
-from .._base.background import Background
 from .._base.blocking import is_blocking, resolve, run_concurrently, sleep
 from .._errors import Error, OutcomeUnknown, log
+from .batches import MEMBER_BYTES_MAX, MEMBERS_MAX, Member, Queue, distribute_responses, encode_batch
 from .cluster import IDENTITY_HEADER, NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
-from .http import Address, NotConnected, Pool, Response
+from .conclusions import Conclusion, Conclusions
+from .failures import NOT_RUN, PROXY_OUTAGES, STORED, UPGRADE, Failure, parse_response
+from .http import Address, NotConnected, Pool, Request, Response
 
 Token = str | Callable[[], str | Awaitable[str]]
 Trace = Callable[[dict[str, str]], object]
@@ -34,14 +37,11 @@ PROBE_SECONDS = 1.0
 FRESH_SECONDS = 1.0
 # After a failure, or a redirect to an address that is not listed, followers forward requests for this long.
 FORWARD_SECONDS = 30.0
-# With these statuses a node states that it has not run the request.
-NOT_RUN = (429, 503, 507)
-PROXY_OUTAGES = (502, 503, 504)
-# Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
-STORED = (404, 409, 422)
+# The limit for an urgent attempt during an outage, and the least time that a caller's deadline leaves to a request.
+URGENT_SECONDS = 1.0
+REGISTRATION = "transaction/step"
 # The moves of its namespace that one request follows.
 MOVES_MAX = 8
-UPGRADE = "upgrade the nodes first, because this library needs version 0.6 with feature level 29 on all of them"
 TARGET_CHARACTERS = "/:@!$&'()*+,;=?%"
 
 
@@ -67,6 +67,14 @@ def find_address(node: httpx.URL) -> tuple[Address, bytes]:
     return Address(node.raw_host.decode(), node.port or (443 if uses_tls else 80), uses_tls), node.netloc
 
 
+@functools.lru_cache(maxsize=256)
+def check_token(name: str) -> bytes:
+    """Return a method or the name of a header as bytes."""
+    if not re.fullmatch(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+", name):
+        raise ValueError(f"{name!r} is neither an HTTP method nor the name of a header")
+    return name.encode()
+
+
 def encode_header(name: str, value: str) -> bytes:
     if not value.isprintable() or value != value.strip():
         raise ValueError(f"{name} has a control character, or a space at its start or end")
@@ -76,6 +84,7 @@ def encode_header(name: str, value: str) -> bytes:
 def encode_request(method: str, path: str, fields: Mapping[str, Any]) -> tuple[str, bytes | None, float]:
     """Return the path with its query, the body, and the seconds for which the node may delay its response."""
     path, query, body, wait_ms = urllib.parse.quote(path.lstrip("/"), safe=TARGET_CHARACTERS), dict(fields), None, 0
+    check_token(method)
     if method in ("POST", "PUT"):
         if path != "freeze":  # whose waitMs is an ordinary field
             wait_ms = query.pop("waitMs", 0)
@@ -88,44 +97,16 @@ def encode_request(method: str, path: str, fields: Mapping[str, Any]) -> tuple[s
     return f"/api/v1/{path}", body, wait_ms / 1000
 
 
-class Failure(Exception):
-    """One attempt has failed."""
-
-    def __init__(
-        self,
-        code: str,
-        message: str,
-        *,
-        status: int = 0,
-        may_have_run: bool = False,
-        pause: float = 0,
-        retryable: bool | None = None,
-    ):
-        self.error = Error(code, message, retryable=retryable)
-        self.status = status  # of a node's response; 0 without one
-        self.may_have_run = may_have_run
-        self.pause = pause
+def limit_deadline(seconds: float, due: float | None) -> float:
+    now = time.monotonic()
+    return min(now + seconds, math.inf if due is None else max(due, now + URGENT_SECONDS))
 
 
-def parse_response(node: httpx.URL, response: Response) -> dict[str, Any]:
-    status = response.status_code
-    try:
-        body = _json.decode(response.content)
-        if body["success"]:
-            return dict(body["data"])
-        code, message = body["error"]["code"], body["error"]["message"]
-    except ValueError, LookupError, TypeError:  # a proxy's response, which may have forwarded the request
-        message = f"{node}: HTTP {status} without a response of assent"
-        raise Failure("PROTOCOL", message, may_have_run=True, retryable=status in PROXY_OUTAGES) from None
-    after = response.headers.get("Retry-After", "")
-    raise Failure(
-        code,
-        f"{message}; {UPGRADE}" if code == "UPGRADE_PENDING" else message,
-        status=status,
-        may_have_run=status >= 500 and status != 501 and status not in NOT_RUN,
-        pause=int(after) if status == 429 and after.isdecimal() else 0,
-        retryable=body["error"].get("retryable"),
-    )
+class Channel(NamedTuple):
+    """What belongs to one process and event loop."""
+
+    pool: Pool
+    queue: Queue
 
 
 class Location:
@@ -135,6 +116,8 @@ class Location:
         self.cluster = nodes, membership
         self.has_moved = False
         self.timestamp = 0  # the largest that the client has returned
+        self.token = ""  # the last that the application's function has returned
+        self.conclusions: dict[int, Conclusions] = {}  # by process
 
 
 class Transport:
@@ -179,13 +162,12 @@ class Transport:
         self.application = application if is_valid else ""
         if self.application:
             self._headers[b"Assent-Application"] = application.encode()
-        self.background = Background()
         if tls is None:  # loading the system's CAs is slow, and plain HTTP needs none
             tls = ssl.create_default_context() if "https" in schemes else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._tls = tls
         self._twin: Transport | None = None
         self._is_async = is_async
-        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], Pool] = {}
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], Channel] = {}
 
     def adapt(self) -> Transport:
         """Return a transport for the caller, which may be synchronous although the client is not, or the reverse."""
@@ -197,6 +179,16 @@ class Transport:
             twin._successor = None
             self._twin = twin
         return self._twin
+
+    def detach(self) -> Transport:
+        """Return a synchronous transport for a thread of the library, which cannot await the application's token."""
+        other, location = copy.copy(self), self._location
+        other._successor = other._twin = other._trace = None
+        if self._is_async:
+            other._is_async, other._pools = False, {}
+        if callable(self._token):
+            other._token = lambda: location.token
+        return other
 
     def _locate(self) -> Transport:
         """Return the transport to the cluster that has the namespace, as far as the client knows."""
@@ -213,11 +205,11 @@ class Transport:
         binding = self._locate()._membership.binding
         return binding.cluster.identity if binding else ""
 
-    async def check_identity(self, theirs: str, xid: str) -> None:
+    async def check_identity(self, theirs: str, xid: str, due: float | None = None) -> None:
         """Fail unless the caller, whose transaction is `xid`, uses the same cluster."""
-        if await self.fetch_identity() != theirs:
+        if await self.fetch_identity(due) != theirs:
             with contextlib.suppress(Error):  # the namespace may have moved, and any request follows it
-                await self.request("GET", f"transaction/status/{quote(xid)}", {})
+                await self.request("GET", f"transaction/status/{quote(xid)}", {}, due=due)
         if (ours := await self.fetch_identity()) != theirs:
             raise Error("FOREIGN", f"the caller uses the cluster {theirs[:64]}, but this service uses {ours}")
 
@@ -232,39 +224,76 @@ class Transport:
         other._nodes, other._membership, other._current, other._successor = nodes, membership, 0, None
         return other
 
-    def _get_pool(self) -> Pool:
+    def _get_channel(self) -> Channel:
         """Processes that shared a socket would read each other's responses, and a socket belongs to one event loop."""
         key = os.getpid(), asyncio.get_running_loop() if self._is_async else None
         if key not in self._pools:
             for pid, loop in list(self._pools):
                 if loop is not None and loop.is_closed():
                     self._pools.pop((pid, loop), None)
-            self._pools.setdefault(key, Pool(self._is_async, self._tls))
+            self._pools.setdefault(key, Channel(Pool(self._is_async, self._tls), Queue(self._is_async)))
         return self._pools[key]
+
+    def _get_pool(self) -> Pool:
+        return self._get_channel().pool
+
+    def _get_conclusions(self) -> Conclusions | None:
+        return self._location.conclusions.get(os.getpid())
+
+    def queue_conclusion(self, xid: str, branch: str) -> None:
+        """Report in the background that the caller's row has committed."""
+        if (queue := self._get_conclusions()) is None:
+            queue = self._location.conclusions.setdefault(os.getpid(), Conclusions(self.detach()))
+        queue.add(Conclusion(self._locate()._membership.binding, self._read_trace(), xid, branch))
+
+    async def flush_conclusions(self) -> None:
+        if (queue := self._get_conclusions()) is None or queue.is_idle():
+            return
+        if is_blocking.get():
+            queue.flush()
+        else:
+            await asyncio.to_thread(queue.flush)
 
     async def close(self) -> None:
         """Close the connections of this process and event loop."""
-        await self.background.finish()
+        await self.flush_conclusions()
         self._get_pool().close()
         if self._is_async and self._twin is not None:
             self._twin._get_pool().close()
+        if (queue := self._get_conclusions()) is not None:
+            queue.transport._get_pool().close()
+
+    def _read_trace(self) -> dict[str, str]:
+        headers: dict[str, str] = {}
+        if self._trace is not None:
+            self._trace(headers)
+        return headers
 
     async def post(self, path: str, **fields: Any) -> dict[str, Any]:
         return await self.request("POST", path, _json.name_fields(**fields))
 
     async def request(
-        self, method: str, path: str, fields: Mapping[str, Any], key: str | None = None, timeout: float | None = None
+        self,
+        method: str,
+        path: str,
+        fields: Mapping[str, Any],
+        key: str | None = None,
+        timeout: float | None = None,
+        due: float | None = None,
     ) -> dict[str, Any]:
-        """Return the response's `data`.  Raise Error only if no attempt can have taken effect."""
-        headers: dict[str, str] = {}
-        xid, given_key = find_xid(method, path, fields), key
-        if self._trace is not None:
-            self._trace(headers)
+        """Return the response's `data`.  Raise Error only if no attempt can have taken effect.
+
+        With `due` the request is urgent, because a step or a commit waits for it.  It then ends at that time, which
+        may be infinite, or once the cluster is down.
+        """
+        headers, xid, given_key = self._read_trace(), find_xid(method, path, fields), key
         if method != "GET":
             key = headers["Idempotency-Key"] = key or secrets.token_hex(16)
         target, body, wait = encode_request(method, path, fields)
         timeout = timeout or self._timeout
-        deadline = time.monotonic() + timeout + wait
+        deadline, is_urgent = limit_deadline(timeout + wait, due), due is not None
+        is_shared = is_urgent and path == REGISTRATION and len(body or b"") <= MEMBER_BYTES_MAX
+        last_tries = 0  # since the cluster is down
         may_refresh, pause = callable(self._token), 0.02
         ran_in: Cluster | None = None  # where an attempt may have taken effect
         here, moves = self._locate(), 0  # a request changes its cluster only if that has refused it
@@ -272,14 +301,21 @@ class Transport:
             # A third of the time for each attempt: a node that hangs leaves time for two others.
             limit = max(min(timeout / 3 + wait, deadline - time.monotonic()), 0.1)
             binding = None
+            if is_down := is_urgent and here._membership.outage.is_down():
+                limit, last_tries = min(limit, URGENT_SECONDS + wait), last_tries + 1
             try:
                 binding, index = await here._select_node(min(limit, timeout / 3, rounds * PROBE_SECONDS))
                 if ran_in not in (None, NO_IDENTITY, binding.cluster):
                     raise Error("FOREIGN", f"{binding.cluster} has replaced {ran_in}, where the request may have run")
                 binding.check_work(path, xid, given_key)
-                data = await here._attempt(binding, index, method, target, headers, body, limit)
+                if is_shared and rounds == 1 and not is_down:
+                    data = await here._share_attempt(Member(binding, path, headers, body or b""), index, limit)
+                else:
+                    data = await here._attempt(binding, index, method, target, headers, body, limit)
             except Failure as failure:
                 last = failure
+                if binding is not None:
+                    here._membership.outage.record_failure(index, failure)
             except Error as error:
                 last = Failure(error.code, error.message, retryable=error.retryable)
                 break
@@ -288,6 +324,7 @@ class Transport:
                     binding.record_work(xid, key)
                 raise
             else:
+                here._membership.outage.record_response()
                 if method != "GET":
                     binding.record_work(xid or data.get("xid"), given_key)
                 return data
@@ -318,6 +355,10 @@ class Transport:
             elif last.status and last.status not in NOT_RUN and not last.may_have_run:
                 break
             delay = max(random.uniform(pause / 2, pause), last.pause)
+            if is_urgent and here._membership.outage.is_down():
+                if binding is None or last_tries >= len(here._nodes):  # without a binding, all have been probed
+                    break
+                delay = 0
             if time.monotonic() + delay >= deadline:
                 break
             await sleep(delay)
@@ -325,6 +366,47 @@ class Transport:
         if ran_in is not None:
             raise OutcomeUnknown(str(last.error), fields.get("xid"), key)
         raise last.error
+
+    async def _share_attempt(self, member: Member, index: int, limit: float) -> dict[str, Any]:
+        async def send(members: list[Member]) -> None:
+            queue = self._get_conclusions()
+            conclusions = queue.take(member.binding, MEMBERS_MAX - len(members)) if queue else []
+            try:
+                await self._attempt_members([*conclusions, *members], index, limit)
+            finally:
+                if queue and conclusions:
+                    queue.settle(conclusions)
+
+        return await self._get_channel().queue.submit(member, send, limit)
+
+    async def send_batch(self, members: Sequence[Member], limit: float) -> None:
+        """Make one attempt, unless the client has left their cluster.  Raises Failure or Error if it finds no node."""
+        binding, index = await (here := self._locate())._select_node(limit)
+        if members and members[0].binding is binding:
+            await here._attempt_members(members, index, limit)
+
+    async def _attempt_members(self, members: Sequence[Member], index: int, limit: float) -> None:
+        """Give each its outcome."""
+        first = members[0]
+        assert first.binding is not None
+        attempt = functools.partial(self._attempt, first.binding, index, "POST")
+        try:
+            if len(members) == 1:
+                first.outcome = await attempt(f"/api/v1/{first.path}", first.headers, first.body, limit)
+            else:
+                data = await attempt("/api/v1/batch", {}, encode_batch(members), limit)
+                distribute_responses(self._nodes[index], members, data)
+        except Failure as failure:
+            error, status = failure.error, failure.status if len(members) == 1 else 0  # or each asks for itself
+            for member in members:
+                member.outcome = Failure(
+                    error.code,
+                    error.message,
+                    status=status,
+                    may_have_run=failure.may_have_run,
+                    pause=failure.pause,
+                    retryable=error.retryable,
+                )
 
     async def _follow_move(self, binding: Binding, limit: float) -> None:
         """Switch the client to the cluster that this one names.  An Error is final, a Failure is not."""
@@ -375,12 +457,12 @@ class Transport:
             location.timestamp = timestamp
         return timestamp
 
-    async def fetch_identity(self) -> str:
-        """Return the identity of the client's cluster, after learning it if need be."""
+    async def fetch_identity(self, due: float | None = None) -> str:
+        """Return the identity of the client's cluster, after learning it if need be.  `due` is as in `request()`."""
         if (here := self._locate()) is not self:
-            return await here.fetch_identity()
+            return await here.fetch_identity(due)
         if self._membership.binding is None:
-            await self._learn_cluster()
+            await self._learn_cluster(due)
         elif time.monotonic() - self._membership.verified_at > FRESH_SECONDS:
             self._membership.verified_at = time.monotonic()
             self._membership.binding.confirmed.discard(self._current)
@@ -389,15 +471,15 @@ class Transport:
         assert self._membership.binding is not None
         return self._membership.binding.cluster.identity
 
-    async def _learn_cluster(self) -> None:
-        deadline = time.monotonic() + self._timeout
+    async def _learn_cluster(self, due: float | None) -> None:
+        deadline = limit_deadline(self._timeout, due)
         for rounds in itertools.count(1):
             try:
                 await self._select_node(min(self._timeout / 3, rounds * PROBE_SECONDS))
                 return
             except Failure as failure:
                 delay = min(0.02 * rounds, PAUSE_SECONDS_MAX)
-                if time.monotonic() + delay >= deadline:
+                if time.monotonic() + delay >= deadline or (due is not None and self._membership.outage.is_down()):
                     raise failure.error from None
             await sleep(delay)
 
@@ -451,12 +533,15 @@ class Transport:
             if cluster == NO_IDENTITY and response.status_code in PROXY_OUTAGES:
                 parse_response(node, response)
         except Failure as failure:
+            self._membership.outage.record_failure(index, failure)
             raise Failure(failure.error.code, failure.error.message, retryable=failure.error.retryable) from failure
         if cluster == NO_IDENTITY:
             cause = f"{node} sends no header {IDENTITY_HEADER}"
             raise Failure("UPGRADE_PENDING", f"{cause}: unless a proxy removes it, {UPGRADE}")
         if cluster == UNKNOWN:
-            raise Failure("NO_LEADER", f"{node} does not know the identity of its cluster yet")
+            leaderless = Failure("NO_LEADER", f"{node} does not know the identity of its cluster yet")
+            self._membership.outage.record_failure(index, leaderless)
+            raise leaderless
         self._membership.verified_at = time.monotonic()
         return cluster
 
@@ -465,10 +550,10 @@ class Transport:
         self._forward_until = time.monotonic() + FORWARD_SECONDS
 
     async def _encode(self, headers: Mapping[str, str]) -> dict[bytes, bytes]:
-        encoded = {name.encode(): encode_header(name, value) for name, value in headers.items()}
+        encoded = {check_token(name): encode_header(name, value) for name, value in headers.items()}
         try:
             if token := self._token:
-                text = token if isinstance(token, str) else await resolve(token())
+                text = self._location.token = token if isinstance(token, str) else await resolve(token())
                 encoded[b"Authorization"] = b"Bearer " + encode_header("the token", text.removeprefix("\ufeff").strip())
         except Exception as error:
             raise Failure("UNAUTHENTICATED", f"no token: {type(error).__name__}: {error}", status=401) from error
@@ -537,9 +622,8 @@ class Transport:
         fields = {b"Host": host, **self._headers, **headers}
         if body is not None:
             fields[b"Content-Length"] = b"%d" % len(body)
-        request = h11.Request(method=method, target=target, headers=list(fields.items()))
         try:
-            return await self._get_pool().exchange(address, request, body or b"", limit)
+            return await self._get_pool().exchange(address, Request(method, target, fields, body or b""), limit)
         except OSError as error:
             message = f"{node}: {str(error) or type(error).__name__}"
             raise Failure("UNREACHABLE", message, may_have_run=not isinstance(error, NotConnected)) from error

@@ -7,17 +7,18 @@ The caller has chosen the xid, so the cluster refuses a repeated request, and on
 """
 
 import contextlib
+import math
 import re
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import unquote
+from urllib.parse import unquote, urlencode
 
 from .._base.call import Request, list_targets
 from .._base.response import UnsuccessfulResponse, classify_exception
 from .._base.scope import Scope, current
 from .._databases.database import GUARD_TABLE
-from .._databases.savepoints import has_changes, has_work
+from .._databases.savepoints import has_changes, has_work, record_call
 from .._databases.tables import TABLES_HEADER
 from .._errors import Error, OutcomeUnknown, Refused, log
 from .._protocol.cluster import IDENTITY_HEADER
@@ -29,22 +30,28 @@ from .._transactions.lock_waits import LockWatch
 from .._transactions.root import Invitation
 from .._transactions.transaction import AsyncTransaction, BaseTransaction, Transaction
 from .propagation import (
+    ANNOUNCED_HEADER,
     BEGUN_HEADER,
+    CONFIRMS_HEADER,
     DECIDER_HEADER,
+    FAILED_HEADER,
     LABELS_HEADER,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
     SAFE_METHODS,
     SEE_OTHER,
     STEP_HEADER,
+    TRANSACTION_HEADER,
     VOTE_HEADER,
     names_path,
     parse_labels,
     verify_invitation,
 )
+from .votes import read_vote
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
+JOINED = "assent.joined"  # in an ASGI scope or a WSGI environment
 REFUSAL_CHARACTERS_MAX = 500
 FOUND = (
     "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
@@ -67,8 +74,19 @@ def record_exception(error: BaseException | None) -> None:
         scope.exception = type(error).__name__
 
 
+def is_joined_already(environment: Mapping[str, Any], headers: Mapping[str, str]) -> bool:
+    """By an outer middleware.  One of another framework shares only the context with this one."""
+    if JOINED in environment:
+        return True
+    tx = scope.tx if (scope := current.get()) is not None and scope.is_joined else None
+    return tx is not None and headers.get(TRANSACTION_HEADER, "").startswith(f"xid={tx.xid},")
+
+
 class JoinedRequest:
-    """After `begin()`, call `finish()`, and `roll_back()` if anything fails.  Respond with `list_headers()`."""
+    """After `begin()`, call `finish()`, and `roll_back()` if anything fails.
+
+    Respond with `list_headers()` in place of the handler's `VOTE_HEADERS`.
+    """
 
     tx: BaseTransaction | None = None
     scope: Scope | None = None
@@ -87,7 +105,7 @@ class JoinedRequest:
             invitation = verify_invitation(self.request, self._keys)
             transport, cluster = self._client._transport, self.request.headers.get(IDENTITY_HEADER)
             if cluster and (not is_deferred or transport.get_identity() not in ("", cluster)):  # or a step checks it
-                await transport.check_identity(cluster, invitation.parent)
+                await transport.check_identity(cluster, invitation.parent, math.inf if is_deferred else None)
             kind: type[BaseTransaction] = AsyncTransaction if isinstance(self._client, AsyncClient) else Transaction
             fields: dict[str, Any] = {
                 "mode": "XA",
@@ -98,6 +116,7 @@ class JoinedRequest:
             if is_deferred:
                 kind, labels = DeferredTransaction, parse_labels(self.request.headers.get(LABELS_HEADER, ""))
                 fields |= {"incarnation": invitation.incarnation, "labels": labels, "cluster": cluster}
+                fields["query"] = invitation.query
             else:
                 await self._check_parent(invitation)
             async with contextlib.AsyncExitStack() as stack:
@@ -123,8 +142,36 @@ class JoinedRequest:
     def list_headers(self) -> dict[str, str]:
         if self.tx is None:
             return self.headers
-        begun = self.tx.format_begun() if isinstance(self.tx, DeferredTransaction) else "true"
-        return self.headers | {BEGUN_HEADER: begun}
+        headers = self.headers | {BEGUN_HEADER: "true"}
+        if isinstance(self.tx, DeferredTransaction):
+            headers[BEGUN_HEADER] = self.tx.format_begun()
+            if branch := self.tx.format_announced():
+                headers[ANNOUNCED_HEADER] = branch
+        if (failed := self.tx._failed_step) is not None:
+            headers[FAILED_HEADER] = urlencode(failed._asdict())
+        return headers
+
+    async def _adopt_vote(self, status: int, headers: Mapping[str, str]) -> None:
+        """The handler may have forwarded this very request, as a gateway does, and copied the response's headers."""
+        tx = self.tx
+        if not isinstance(tx, DeferredTransaction):  # a second service cannot have begun the same transaction
+            return
+        is_own = f"{tx.xid}=" in headers.get(VOTE_HEADER, "")
+        if not is_own and (VOTE_HEADER in headers or headers.get(BEGUN_HEADER, "false") == "false"):
+            return
+        vote = read_vote(status, headers, tx.xid, tx._get_caller_branch())
+        tx.root.open_requests.add(tx.xid)
+        tx._count_request(vote.is_announced)
+        tx._failed_step = tx._failed_step or vote.failed_step
+        if vote.word in ("commit", "empty") and not vote.contradiction:
+            await tx._follow_request(tx.xid, vote.begun, vote.has_step)
+            tx._has_confirms |= vote.has_confirms
+            if vote.has_step:
+                await record_call(tx._scope, "step", "a step of the forwarded request")
+        elif vote.word == "heuristic":
+            tx._record_escape("the work of the forwarded request may have been committed")
+        else:
+            tx._fail(f"the response to the forwarded request {vote.contradiction or 'has no vote to commit'}")
 
     def _has_redirected_after_work(self, status: int, location: str) -> bool:
         """A redirect also stands for a refusal."""
@@ -144,9 +191,11 @@ class JoinedRequest:
                 return False
         return True
 
-    async def finish(self, status: int, location: str) -> None:
+    async def finish(self, status: int, headers: Mapping[str, str]) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
+        await self._adopt_vote(status, headers)
+        location = headers.get("Location", "")
         is_success = 200 <= status < 300 or status == HTTPStatus.NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
             is_lookup = status == HTTPStatus.NOT_FOUND and await self._is_mere_lookup()
@@ -167,6 +216,8 @@ class JoinedRequest:
         self.headers |= self.tx._tables.format_header(is_response=True)
         if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
+        if self.tx._has_confirms:
+            self.headers[CONFIRMS_HEADER] = "true"
         if write := self.tx._scope.outside_write:
             self.headers[OUTSIDE_HEADER] = format_header(write)
 

@@ -16,21 +16,20 @@ from .._errors import Error, OutcomeUnknown
 from .._protocol.cluster import IDENTITY_HEADER
 from .._transactions.transaction import BaseTransaction
 from .propagation import (
-    BEGUN_HEADER,
     DECIDER_HEADER,
     KEEPS_METHOD,
     LABELS_HEADER,
     OUTSIDE_HEADER,
+    QUERY_HEADER,
     REFUSAL_HEADER,
     SAFE_METHODS,
-    SEE_OTHER,
-    STEP_HEADER,
     TRANSACTION_HEADER,
-    VOTE_HEADER,
     format_invitation,
+    format_query,
     keeps_path,
     names_path,
 )
+from .votes import Vote, may_commit, read_vote
 
 Headers = MutableMapping[str, str]
 
@@ -135,21 +134,30 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
         if self.has_response:
             return None
         self.has_response = True
-        vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
-        begun = headers.get(BEGUN_HEADER)
-        if not self.xid:
-            vote, begun = "=empty" if status == HTTPStatus.NOT_FOUND else "=commit", "false"
-        if (is_success or status in (*SEE_OTHER, HTTPStatus.NOT_MODIFIED)) and vote == f"{self.xid}=commit":
-            await self._tx._follow_request(self.xid, begun, STEP_HEADER in headers)
+        refusal, is_success = headers.get(REFUSAL_HEADER), 200 <= status < 300
+        if self.xid:
+            found = read_vote(status, headers, self.xid, self._tx._get_caller_branch())
+            if self._message.may_write() or found.begun != "false":
+                self._tx._count_request(found.is_announced)
+        else:
+            found = Vote("empty" if status == HTTPStatus.NOT_FOUND else "commit", "false")
+        vote, begun = found.word, found.begun
+        self._tx._failed_step = self._tx._failed_step or found.failed_step
+        if found.contradiction:
+            self._tx._scope.fail(f"the response to {self._name} {found.contradiction}", None if is_success else status)
+            return None
+        if vote == "commit" and may_commit(status):
+            await self._tx._follow_request(self.xid, begun, found.has_step)
+            self._tx._has_confirms |= found.has_confirms
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
             if TABLES_HEADER in headers:
                 self._tx._commit_order.record_request()
-            self._has_work = TABLES_HEADER in headers or STEP_HEADER in headers
+            self._has_work = TABLES_HEADER in headers or found.has_step
             if self._has_work:
                 self._tx._note_remote_work(self._name)
             self._tx._tables.add_unseen(headers.get(TABLES_HEADER), is_vote=True)
-            if STEP_HEADER in headers:
+            if found.has_step:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._has_work or self._message.may_write():
                 await record_call(self._scope, "request", self._name)
@@ -162,7 +170,7 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
         if is_success and vote is None and begun == "false" and await self._dismiss():  # as from a mock
             self._tx._accept_vote(self)
             return None
-        is_lookup = status == HTTPStatus.NOT_FOUND and vote == f"{self.xid}=empty" and not self._message.may_write()
+        is_lookup = status == HTTPStatus.NOT_FOUND and vote == "empty" and not self._message.may_write()
         if is_lookup and await self._end_lookup(begun):
             self._tx._accept_vote(self)
             return None
@@ -183,7 +191,7 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
                     self.awaited = awaited
                     return None
                 failure += " after it had begun its work"
-        elif status >= 400 and begun == "false" and vote != f"{self.xid}=heuristic" and await self._dismiss():
+        elif status >= 400 and begun == "false" and vote != "heuristic" and await self._dismiss():
             self.failure_status = status
             self._tx._unvoted[self] = f"{failure}; to commit without it, catch the error of raise_for_status()"
             return None
@@ -193,7 +201,9 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
         elif 400 <= status < 500 and not self._message.may_write() and not refusal:
             failure += "; a query whose refusal you handle belongs in assent.outside()"
         self._tx._scope.fail(failure, status)
-        if is_success or vote == f"{self.xid}=heuristic":
+        if begun not in (None, "true", "false"):  # which saves the rollback a claim
+            await self._tx._follow_request(self.xid, begun, has_step=False)
+        if is_success or vote == "heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
         return None
 
@@ -246,7 +256,7 @@ class Services:
         """Add the headers of a request that joins."""
         method, url, headers, _ = message
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
-            for name in IDENTITY_HEADER, TABLES_HEADER, DECIDER_HEADER, LABELS_HEADER:
+            for name in IDENTITY_HEADER, TABLES_HEADER, DECIDER_HEADER, LABELS_HEADER, QUERY_HEADER:
                 headers.pop(name, None)
         is_listed = any(is_within(url, service) for service in self._urls)
         if (tx := get_transaction()) is None:
@@ -268,6 +278,8 @@ class Services:
             invitation = await tx._invite_request()
         call.xid = invitation.xid
         headers[TRANSACTION_HEADER] = format_invitation(invitation, self._key, method, url.raw_path.decode())
+        if invitation.query is not None:
+            headers[QUERY_HEADER] = format_query(invitation.query, invitation.parent, self._key)
         headers.update(tx._tables.format_header())
         if cluster := tx._cluster or tx._transport.get_identity():
             headers[IDENTITY_HEADER] = cluster

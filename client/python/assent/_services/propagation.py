@@ -2,31 +2,40 @@
 
 import hashlib
 import hmac
+import json
 import re
 from collections.abc import Collection, Container, Iterable, Sequence
-from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlsplit
+from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlencode, urlsplit
 
 from .._base.call import Request, list_targets
+from .._base.json import Encoded
 from .._base.scope import warn_once
 from .._errors import Refused
-from .._transactions.root import LABELS, TIMEOUT_MS_MAX, Invitation
+from .._steps.declaration import CALLER
+from .._steps.steps import derive_key
+from .._transactions.root import LABELS, TIMEOUT_MS_MAX, Invitation, Query
 
 TRANSACTION_HEADER = "Assent-Transaction"
 DECIDER_HEADER = "Assent-Decided-By"
 LABELS_HEADER = "Assent-Begin"
+QUERY_HEADER = "Assent-Query"
+ANNOUNCED_HEADER = "Assent-Announced"
+CONFIRMS_HEADER = "Assent-Confirms"
+FAILED_HEADER = "Assent-Failed-Step"
 BEGUN_HEADER = "Assent-Begun"
 VOTE_HEADER = "Assent-Vote"
 REFUSAL_HEADER = "Assent-Refusal"
 OUTSIDE_HEADER = "Assent-Outside-Write"
 OP_HEADER = "Assent-Op"
 STEP_HEADER = "Assent-Ran-Step"
-SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
+SAFE_METHODS = ("GET", "HEAD", "OPTIONS", "TRACE")
 KEEPS_METHOD = (307, 308)
 SEE_OTHER = (302, 303)  # a handler may respond with these after it has done its work
 FORMAT = re.compile(
     r"(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8}))"
     r",v1=([0-9a-f]{64})"
 )
+QUERY_FORMAT = re.compile(r"([!-~]{1,4096}),v1=([0-9a-f]{64})")
 EXAMPLE = ["/credit", "/stock/**"]
 LISTED_PARTICIPANT = (
     "this path requires a transaction, but a participant's call has none: remove the path from `required` or "
@@ -87,7 +96,7 @@ def sign(key: bytes, fields: str, method: str, target: str) -> str:
 
 
 def format_invitation(invitation: Invitation, key: bytes, method: str, target: str) -> str:
-    xid, parent, incarnation, timeout_ms = invitation
+    xid, parent, incarnation, timeout_ms, _ = invitation
     parent, timeout_ms = quote(parent, safe=""), max(1, min(timeout_ms, TIMEOUT_MS_MAX))
     fields = f"xid={xid},parent={parent},incarnation={incarnation},timeoutMs={timeout_ms}"
     return f"{fields},v1={sign(key, fields, method, target)}"
@@ -104,7 +113,36 @@ def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
             f"the signature of {TRANSACTION_HEADER} does not match: check the key, and that no proxy rewrites the path",
             403,
         )
-    return Invitation(xid, unquote(parent), incarnation, int(timeout_ms))
+    header = request.headers.get(QUERY_HEADER)
+    query = None if header is None else verify_query(header, unquote(parent), keys)
+    return Invitation(xid, unquote(parent), incarnation, int(timeout_ms), query)
+
+
+def sign_query(key: bytes, xid: str, fields: str) -> str:
+    return hmac.digest(key, f"assent-query\n{xid}\n{fields}".encode(), "sha256").hex()
+
+
+def format_query(query: Query, xid: str, key: bytes) -> str:
+    if query.header:
+        return query.header
+    fields = urlencode({"branch": query.branch, "url": query.url, "payload": query.payload.text})
+    return f"{fields},v1={sign_query(key, xid, fields)}"
+
+
+def verify_query(header: str, xid: str, keys: Sequence[bytes]) -> Query:
+    malformed = f"{QUERY_HEADER} is malformed"
+    if (parts := QUERY_FORMAT.fullmatch(header)) is None:
+        raise Refused(malformed, 400)
+    key = next((key for key in keys if hmac.compare_digest(sign_query(key, xid, parts[1]), parts[2])), None)
+    if key is None:
+        raise Refused(f"the signature of {QUERY_HEADER} does not match: check the key", 403)
+    try:
+        fields = dict(parse_qsl(parts[1], errors="strict"))
+        json.loads(fields["payload"])
+        payload = Encoded.adopt(fields["payload"])  # another library may depend on its exact numbers
+        return Query(fields["branch"], fields["url"], payload, derive_key(key, CALLER, fields["branch"]), header)
+    except ValueError, LookupError:
+        raise Refused(malformed, 400) from None
 
 
 def parse_labels(header: str) -> dict[str, str]:

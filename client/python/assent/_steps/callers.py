@@ -5,23 +5,33 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from .._base.call import Call
+from .._base.json import Encoded
 from .._base.scope import StepScope, enter_scope
 from .._databases.database import ENDED, Database, read_error_code, suppress_codes
 from .._databases.mysql import ER_UNUSABLE
 from .._databases.rows import OtherTable, Rows, check_table, is_missing_table, read_identity
 from .._databases.sqlite import Sqlite
 from .._errors import Error
-from .._participants.guarded_block import ABORTED, run_alone
+from .._participants.guarded_block import ABORTED, create_missing_table, run_alone
 from .._protocol.transport import Transport
+from .._transactions.root import Query
 from .declaration import CALLER
 from .locations import Location, Locations, create_location, explain_denial, read_location, write_location
 from .steps import Steps, derive_key
-from .values import store
+from .values import Mismatch, store
 
 Hook = Callable[[], Coroutine[Any, Any, None]]
 
 SAVEPOINT = "assent_caller"
+ANNOUNCED_BYTES_MAX = 1300  # encoded as a form, they fit a header of 4 KiB
 ER_NO_SAVEPOINT = 1305
+# The transaction, the server or the file is read-only.  These errors leave the transaction as it is.
+READ_ONLY = 1792, 1290, "SQLITE_READONLY"
+IS_READ_ONLY = "select 1 where pg_catalog.current_setting('transaction_read_only') = ?"
+OTHER_DATABASE = (
+    "the caller's connection leads to another database than in earlier transactions, so the cluster would ask the "
+    "wrong one: repeat the transaction, and list the variable that chooses the database as context"
+)
 AUTOCOMMIT = "decided_by needs a local transaction, but its connection commits each statement by itself"
 LOCKED = (
     "SQLite has one lock, which the caller's transaction holds once it has used the database: call the steps of that "
@@ -35,12 +45,15 @@ class Caller:
     database: Database
     owner: object  # the framework's connection
     is_enclosed: bool  # a transaction of the application commits later
+    reports_end = True  # `call_at_end()` covers each way in which the enclosing transaction can end
     is_in_test = False  # its steps share the connection
     _identity: str | None = None  # of the database of steps, if it has been read
+    _announced: tuple[object, dict[str, Any]] | None = None  # the key of its location, and the payload
 
     def __init__(self, steps: Steps, handle: object) -> None:
         self.steps = steps
         self.payload: dict[str, Any] = {"database": steps._get_database().read_name(handle)}  # of the query
+        self.branch = f"caller-{secrets.token_hex(8)}"
 
     async def begin(self) -> None:
         """Begin a transaction, or set a savepoint in that of the application."""
@@ -64,6 +77,57 @@ class Caller:
     def call_at_end(self, hook: Hook) -> None:
         """After the commit or rollback of the enclosing transaction, as far as the framework reports those."""
         raise NotImplementedError
+
+    def has_handle(self, handle: object) -> bool:
+        """Whether the application's `handle` stands for this transaction."""
+        raise NotImplementedError
+
+    async def prepare_table(self, table: str) -> None:
+        """Let the library write to a guard's `table` before the end of the block."""
+        if not self.database.KINDS:  # no other connection may get the lock
+            return await self.database.create_guard_table(table)
+        source, key = self.steps._get_database(), (self._choose_database(""), table)
+        if key not in self.steps._tables:
+            with enter_scope(StepScope(None, Call(xid="", branch=self.branch, op="try"))):
+                async with source.open_handle(self.payload) as handle:
+                    await create_missing_table(handle, table)
+            if not self.is_in_test and key[0] is not None:
+                self.steps._tables.add(key)
+
+    def read_tenant(self) -> dict[str, str]:
+        """As members of the payload."""
+        return {}
+
+    def _choose_database(self, cluster: str) -> object:
+        """Complete the payload by what selects the database now, and return the key of its location."""
+        self.payload["context"] = self.steps._store_context(lambda _, value, kinds: store(value, kinds))
+        self.payload |= self.read_tenant()
+        peer = self.database.get_peer() if self.database.KINDS else self.payload["database"]
+        return Locations.make_key(peer, self.steps._table, cluster, self.payload)
+
+    def describe_query(self) -> Query:
+        url, keys = self.steps._read_settings()
+        payload, key = Encoded(self.payload, is_plain=True), derive_key(keys[0], CALLER, self.branch)
+        return Query(self.branch, f"{url}/assent/steps/{CALLER}", payload, key)
+
+    def announce_query(self, cluster: str) -> Query | None:
+        """None unless the cluster is known to reach the service, and the database of the row is known too."""
+        if self.is_in_test or not self.steps._maintenance.is_reached_by(cluster):
+            return None
+        if not self.reports_end:  # a delegation has the query sent long before the timeout
+            return None
+        try:
+            key = self._choose_database(cluster)
+        except Mismatch:  # a block without steps does not need its context
+            return None
+        if not (identity := self.steps._locations.predict_identity(key)):
+            return None
+        self.payload["identity"] = identity
+        query = self.describe_query()
+        if len(query.url) + len(query.payload.text.encode()) > ANNOUNCED_BYTES_MAX:
+            return None
+        self._announced = key, dict(self.payload)
+        return query
 
     def has_database(self, name: str | None) -> bool:
         """`name` is that of a step's database, which may be followed by its tenant."""
@@ -99,7 +163,8 @@ class Caller:
             async with run_alone(handle) as database:
                 if location := await read_location(database, steps._table, cluster, may_lock=False):
                     await check_table(database, steps._table)
-                    steps._locations.add(Locations.make_key(database, steps._table, cluster, self.payload), location)
+                    key = Locations.make_key(database.get_peer(), steps._table, cluster, self.payload)
+                    steps._locations.add(key, location)
                 return location
 
         with enter_scope(StepScope(None, self._call)):
@@ -121,14 +186,12 @@ class Caller:
         self._identity = location and location.identity
 
     async def _insert_row(self, condition: str = "") -> None:
-        table = self.steps._table
-        if not await Rows(self.database, table, self._call, condition).write_evidence():
-            raise Error("CORRUPT", f"the table {table} already has the caller's row of {self._call.xid}")
+        if not await Rows(self.database, self.steps._table, self._call, condition).write_evidence():
+            raise Error("TXN_DECIDED", f"the cluster has rolled back {self._call.xid}, for example at its timeout")
 
-    async def _write_at_server(self, cluster: str, transport: Transport) -> str | None:
+    async def _write_at_server(self, key: object, cluster: str, transport: Transport) -> str | None:
         """Return the identity of the database."""
         database, table, known = self.database, self.steps._table, self.steps._locations
-        key = Locations.make_key(database, table, cluster, self.payload)
         if known.find(key) is None:
             await self._locate_aside(cluster, transport)
         if location := known.find(key):
@@ -145,7 +208,7 @@ class Caller:
             return await read_identity(database, table, may_lock=False) or self._identity
         return self._identity  # the table is newer than the transaction's snapshot
 
-    async def _write_in_sqlite(self, cluster: str, transport: Transport) -> str | None:
+    async def _write_in_sqlite(self, key: object, cluster: str, transport: Transport) -> str | None:
         """No other connection would get the lock.  Return no identity if a rollback would undo it."""
         database, steps = self.database, self.steps
         await database.create_guard_table(steps._table)
@@ -153,25 +216,30 @@ class Caller:
         if (location := await read_location(database, steps._table, cluster)) is None:
             await write_location(database, steps._table, cluster)
         elif not self.is_in_test:
+            steps._locations.record_identity(key, location.identity)
             steps._note_location(location, steps._get_database(), self.payload, transport)
         await self._insert_row()
         return identity
 
-    async def write_row(self, xid: str, cluster: str, transport: Transport) -> dict[str, Any]:
-        """Return the fields of the delegation."""
-        url, keys = self.steps._read_settings()
+    async def write_row(self, xid: str, cluster: str, transport: Transport, is_needed: bool) -> bool:
+        """Return False if the transaction is read-only, unless the row `is_needed`."""
         await self._check_transaction()
-        self.payload["context"] = self.steps._store_context(lambda _, value, kinds: store(value, kinds))
-        self._call = call = Call(xid=xid, branch=f"caller-{secrets.token_hex(8)}", op="try")
+        if not is_needed and self.database.HAS_SETTINGS and await self.database.execute(IS_READ_ONLY, "on"):
+            return False
+        self._call = Call(xid=xid, branch=self.branch, op="try")
         write = self._write_at_server if self.database.KINDS else self._write_in_sqlite
-        self.payload["identity"] = await write(cluster, transport)
-        return {
-            "xid": xid,
-            "branch": call.branch,
-            "query_url": f"{url}/assent/steps/{CALLER}",
-            "signing_key": derive_key(keys[0], CALLER, call.branch),
-            "payload": self.payload,
-        }
+        try:
+            identity = self.payload["identity"] = await write(self._choose_database(cluster), cluster, transport)
+        except Exception as error:
+            if is_needed or read_error_code(error) not in READ_ONLY:
+                raise
+            return False
+        if self._announced is not None:
+            key, self.payload = self._announced
+            if identity != self.payload["identity"]:
+                self.steps._locations.record_identity(key, "")
+                raise Error("FOREIGN", OTHER_DATABASE, retryable=True)
+        return True
 
     async def query_row(self) -> bool:
         """As the cluster would, once the local transaction has ended."""

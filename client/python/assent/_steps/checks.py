@@ -1,6 +1,8 @@
 """Tests declared steps without a cluster.  The guard, the JSON and the database are the real ones."""
 
+import asyncio
 import contextlib
+import contextvars
 import copy
 import functools
 import secrets
@@ -97,6 +99,9 @@ class TrialCaller(DecidedTransaction):
     def _check_settings(self) -> None:
         """It needs neither a URL nor a key."""
 
+    def _announce_query(self) -> None:
+        """No cluster would send it."""
+
     async def _ensure_begun(self) -> None:
         await self._trial._ensure_begun()
 
@@ -135,10 +140,11 @@ class TrialCaller(DecidedTransaction):
 
 
 async def finish(execution: Execution, op: str) -> None:
+    """Like a real callback, it has only the context variables that the step has stored."""
     if execution.declaration.function.is_async:
-        await execution.finish(op)
+        await asyncio.create_task(execution.finish(op), context=contextvars.Context())
     else:
-        run(execution.finish(op))
+        contextvars.Context().run(run, execution.finish(op))
 
 
 async def check_steps_async(action: Callable[[], object], observe: Callable[[], object]) -> Any:

@@ -29,6 +29,7 @@ class Location(NamedTuple):
     identity: str
     condition: str  # in SQL: the name of the guard's table still leads to the same one
     read_at: float
+    has_result_column: bool
 
 
 def name_cluster_row(cluster: str) -> tuple[str, str]:
@@ -46,14 +47,18 @@ async def read_location(database: Database, table: str, cluster: str, may_lock: 
     await lock_sqlite(database, table)
     branches = IDENTITY_KEY[1], name_cluster_row(cluster)[1] if cluster else IDENTITY_KEY[1]
     place = database.PLACE.format(table=table)
-    sql = f"select token, {place} from {table} where xid = ? and branch in (?, ?) order by branch desc"
-    rows = await database.fetch(sql + database.NO_SNAPSHOT * may_lock, IDENTITY_KEY[0], *branches)
+    lock = database.NO_SNAPSHOT * may_lock
+    # In a table without that column, `result` refers to the outer query.
+    has_column = f"(select 1 from {table} i where i.xid = t.xid and i.branch = t.branch and result is null{lock})"
+    source = f"{table} t, (select 1 as result) r where xid = ? and branch in (?, ?) order by branch desc"
+    rows = await database.fetch(
+        f"select token, {place}, {has_column} as c from {source}{lock}", IDENTITY_KEY[0], *branches
+    )
     if len(rows) < len(set(branches)):
         return None
-    token, found = rows[0]
-    return Location(
-        str(token), f"{place} = '{found.decode() if isinstance(found, bytes) else found}'", time.monotonic()
-    )
+    token, found, column = rows[0]
+    condition = f"{place} = '{found.decode() if isinstance(found, bytes) else found}'"
+    return Location(str(token), condition, time.monotonic(), column is not None)
 
 
 async def write_location(database: Database, table: str, cluster: str) -> None:
@@ -81,11 +86,12 @@ class Locations:
 
     def __init__(self) -> None:
         self._known: dict[object, Location] = {}
+        self._identities: dict[object, str] = {}  # empty for a key that has led to several databases
 
     @staticmethod
-    def make_key(database: Database, table: str, cluster: str, payload: Mapping[str, Any]) -> object:
-        """None if the driver does not tell where the connection leads."""
-        if (peer := database.get_peer()) is None:
+    def make_key(peer: object, table: str, cluster: str, payload: Mapping[str, Any]) -> object:
+        """None without a `peer`, which says where the connection leads."""
+        if peer is None:
             return None
         return peer, table, cluster, payload.get(TENANT), json.dumps(context) if (context := payload["context"]) else ""
 
@@ -98,6 +104,17 @@ class Locations:
             self._known.clear()
         if key is not None:
             self._known[key] = location
+            self.record_identity(key, location.identity)
+
+    def record_identity(self, key: object, identity: str) -> None:
+        if len(self._identities) >= LOCATIONS_MAX:
+            self._identities.clear()
+        if self._identities.setdefault(key, identity) != identity:
+            self._identities[key] = ""
+
+    def predict_identity(self, key: object) -> str:
+        """The only one to which `key` has ever led, or nothing."""
+        return self._identities.get(key, "")
 
     def forget(self) -> None:
         self._known.clear()

@@ -4,7 +4,8 @@ A timer's thread runs each job, and hands the parts that use asyncio to the appl
 """
 
 import asyncio
-import contextlib
+import concurrent.futures
+import math
 import os
 import time
 import weakref
@@ -16,14 +17,15 @@ from .._databases.deadlines import alarms
 from .._databases.rows import IDENTITY_KEY, is_missing_table, read_identity
 from .._errors import Error, OutcomeUnknown, log
 from .._participants.guarded_block import run_alone
+from .._participants.pruning import IS_CONSUMER, decode_keys, delete_rows, format_consumer_expiry
 from .._protocol.transport import Transport
 from .databases import StepDatabase
 from .locations import name_cluster_row, write_location
 lazy from .steps import Steps
 
 FIRST_DELAY_SECONDS = 3.0
-PROBE_ATTEMPTS = 6  # a new instance may not get requests at once
-PROBE_PAUSE_SECONDS = 10.0
+PROBE_PAUSE_SECONDS, PROBE_PAUSE_SECONDS_MAX = 0.1, 60.0
+PROBE_PATIENCE_SECONDS = 60.0  # a new instance may not get requests at once
 PRUNE_PAUSE_SECONDS = 3600.0
 DAY_SECONDS = 86_400
 LOOP_SECONDS = 120.0  # the longest wait for the event loop, which may have stopped
@@ -58,14 +60,13 @@ async def plan_pruning(handle: object, table: str, cluster: str, needed_seconds:
 
 
 async def delete_page(handle: object, table: str, age: int, start: str) -> str | None:
-    """Return the xid at which the next page starts.  A DELETE by age would make MySQL lock each row that it reads."""
+    """Return the xid at which the next page starts."""
     async with run_alone(handle) as database:
-        is_expired = f"state > 0 and substr(branch, 1, 9) <> 'consumer:' and update_time < {database.AGO.format(age)}"
+        is_old = f"not {IS_CONSUMER} and update_time < {database.AGO.format(age)}"
+        is_expired = f"state > 0 and ({is_old} or {format_consumer_expiry(database)})"
         sql = f"select xid, branch from {table} where xid >= ? and {is_expired} order by xid, branch limit {PAGE_ROWS}"
-        found = await database.fetch(sql, start)
-        keys = [[part if isinstance(part, str) else part.decode() for part in row] for row in found]
-        for key in keys:
-            await database.execute(f"delete from {table} where xid = ? and branch = ? and {is_expired}", *key)
+        keys = decode_keys(await database.fetch(sql, start))
+        await delete_rows(database, table, keys, is_expired)
     return keys[-1][0] if len(keys) == PAGE_ROWS else None
 
 
@@ -79,18 +80,36 @@ class Maintenance:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._targets: dict[str, Target] = {}  # by identity
         self._is_serving = False  # the process responds to probes
-        self._probes, self._problem = 0, ""
+        self._reaching: set[str] = set()  # the identities of the clusters that have reached the service's URL
+        self._prober = 0  # the process that has begun to probe
+        self._pause = PROBE_PAUSE_SECONDS
+        self._report_at: float | None = None  # of a probe that has failed; infinite once that is logged
 
-    def start(self, transport: Transport, is_serving: bool = False) -> None:
-        """It may be repeated.  A process that is forked later starts anew."""
+    def start(self, transport: Transport, is_serving: bool = False, may_fork: bool = False) -> None:
+        """It may be repeated.  A process that is forked later starts anew.
+
+        With `may_fork` the probe waits for a few seconds, because a child would inherit the locks that it holds.
+        """
         self._transport = transport
         self._is_serving |= is_serving
         if is_in_event_loop():
             self._loop = asyncio.get_running_loop()
-        if self.is_enabled and self._process != os.getpid():
-            self._process = os.getpid()
-            for job in self._probe_url, self._prune_tables:
-                alarms.set(job, time.monotonic() + FIRST_DELAY_SECONDS)
+        if not self.is_enabled or self._prober == (process := os.getpid()):
+            return
+        self._prober, self._pause = 0 if may_fork else process, PROBE_PAUSE_SECONDS
+        alarms.set(self._probe_url, time.monotonic() + FIRST_DELAY_SECONDS * may_fork)
+        if self._process != process:
+            self._process = process
+            alarms.set(self._prune_tables, time.monotonic() + FIRST_DELAY_SECONDS)
+
+    def is_reached_by(self, cluster: str) -> bool:
+        return cluster in self._reaching
+
+    def note_delegation(self, transport: Transport) -> None:
+        """Its cluster responds, so probe at once, unless the URL itself has failed."""
+        if not self.is_reached_by(transport.get_identity()):
+            self._prober = self._prober if self._report_at is not None else 0
+            self.start(transport)
 
     def add_target(self, identity: str, target: Target) -> None:
         if len(self._targets) < TARGETS_MAX:
@@ -106,25 +125,37 @@ class Maintenance:
 
     def _request(self, method: str, path: str, fields: Mapping[str, Any]) -> dict[str, Any]:
         transport = self._transport
+        if transport._is_async and not (self._loop and self._loop.is_running()):  # as between the tasks of a worker
+            transport = transport.detach()
         return self._run(transport.request(method, path, fields), transport._is_async)
 
     def _probe_url(self) -> None:
-        """Report a wrong URL long before a callback needs it."""
+        """A wrong URL would keep the transactions that have announced it from ending."""
         alarms.clear(self._probe_url)
-        if (steps := self._steps()) is None or not self._is_serving:
+        if (steps := self._steps()) is None:
             return
-        url = steps._read_settings()[0]
-        with contextlib.suppress(Error, OutcomeUnknown):
+        url, transport = steps._read_settings()[0], self._transport
+        try:
             found = self._request("POST", "service/probe", {"url": url})
+        except Error, OutcomeUnknown, TimeoutError, concurrent.futures.CancelledError:
+            pass
+        else:
             if found.get("service") == steps._name_service():
+                self._reaching.add(transport.get_identity())
+                self._report_at = None
                 return
-            self._problem = found.get("error") or "another service responds there"
-        self._probes += 1
-        if self._probes < PROBE_ATTEMPTS:
-            alarms.set(self._probe_url, time.monotonic() + PROBE_PAUSE_SECONDS)
-        elif self._problem:
+            self._report_problem(url, found.get("error") or "another service responds there")
+        alarms.set(self._probe_url, time.monotonic() + self._pause)
+        self._pause = min(2 * self._pause, PROBE_PAUSE_SECONDS_MAX)
+
+    def _report_problem(self, url: str, problem: str) -> None:
+        """A worker may have imported other steps than the service, and then expects another name."""
+        if self._report_at is None:
+            self._report_at = time.monotonic() + PROBE_PATIENCE_SECONDS
+        if self._is_serving and time.monotonic() >= self._report_at:
+            self._report_at = math.inf
             message = "the cluster cannot reach this service at %s, so no step can be undone: %r.  Check %s"
-            log.error(message, url, self._problem, "ASSENT_SERVICE_URL")
+            log.error(message, url, problem, "ASSENT_SERVICE_URL")
 
     def _prune_tables(self) -> None:
         alarms.clear(self._prune_tables)

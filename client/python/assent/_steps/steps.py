@@ -1,6 +1,6 @@
 """Saga and TCC steps that are declared with a decorator (docs/reference/steps.md).
 
-call:      store the arguments --- register --- begin, guard --- function --- flush --- send the result --- commit
+call:      store the arguments --- register --- begin, guard --- function --- flush --- store the result --- commit
 callback:  verify the signature --- begin, guard --- load the arguments --- function --- commit --- respond
 """
 
@@ -17,7 +17,7 @@ import re
 import urllib.parse
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
-from typing import Any, Concatenate, Protocol
+from typing import Any, Concatenate, NamedTuple, Protocol
 
 from .._base.blocking import BlockingContext, call_application, is_blocking
 from .._base.call import Call, Request, parse_call, read_headers, verify_signature
@@ -36,6 +36,7 @@ from .._participants.guarded_block import REFUSALS, GuardedBlock, mark_unfinishe
 from .._protocol.transport import Transport
 from .._transactions.decided import simulation
 from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
+from .._transactions.root import FailedStep
 from .._transactions.transaction import BaseTransaction
 from . import values as _values
 from .databases import StepDatabase
@@ -53,6 +54,8 @@ RECORDS_ONLY = "recordsOnly"  # in a payload that version 0.5 has stored: the re
 STALE_ATTEMPTS = 3
 LOCATION_ATTEMPTS = 3  # with an outdated location, without a table or identity, and with a new one
 BODY_BYTES_MAX = 8 << 20
+RESULT_BYTES_MAX = 64 << 10
+WORK_HEADER = "Assent-Work"
 UNREGISTERED = Call(xid="", branch="", op="try")
 
 
@@ -69,6 +72,12 @@ def describe_failure(error: BaseException) -> str:
     return str(error) if isinstance(error, Error) else type(error).__name__
 
 
+def summarize_error(error: BaseException) -> str:
+    """For the history of a step.  Drivers and ORMs put the values of a statement on the later lines."""
+    line = str(error).partition("\n")[0]
+    return line if isinstance(error, Error | Refused) else f"{type(error).__name__}: {line}".removesuffix(": ")
+
+
 def get_step_id() -> str:
     """Return a text that is the same in a call of a step and in its callbacks, and differs between calls.
 
@@ -82,6 +91,18 @@ def get_step_id() -> str:
 def make_plain(call: Call) -> Call:
     """The name of a step's branch is random, so its guard row needs neither a scope nor a token."""
     return Call(xid=call.xid, branch=call.branch, op=call.op, namespace=call.namespace, body=call.body)
+
+
+class Answer(NamedTuple):
+    """The response to a callback."""
+
+    status: int
+    body: bytes
+    work: str = ""  # what a cancel has found
+
+    def list_headers(self) -> dict[str, str]:
+        kind = "application/json" if self.status == 200 else "text/plain"
+        return {"Content-Type": kind, WORK_HEADER: self.work} if self.work else {"Content-Type": kind}
 
 
 @dataclasses.dataclass
@@ -111,6 +132,16 @@ class Execution:
         }
         self.arguments = arguments
         self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
+        self.has_result_column = False  # or the cluster keeps the result
+
+    def keep_result(self, result: object) -> str | None:
+        """Return the text for the guard row, which is ASCII and so fits each character set."""
+        if not self.declaration.keeps_result:
+            return None
+        self.kept = {"value": self.declaration.store_result(result), **_values.store_names(result)}
+        if len(Encoded(self.kept, is_plain=True).text.encode(errors="replace")) > RESULT_BYTES_MAX:
+            raise Error("TOO_LARGE", f"the result of the step {self.declaration.name} has more than 64 KiB")
+        return json.dumps(self.kept, separators=(",", ":")) if self.has_result_column else None
 
     def check_outcome(self, result: object) -> None:
         """Call it when the step's function has returned."""
@@ -190,6 +221,7 @@ class Steps:
         self._settings: tuple[str, list[bytes]] | None = None
         self._is_serving = False
         self._locations, self._maintenance = Locations(), Maintenance(self)
+        self._tables: set[object] = set()  # the guard tables of consumers that are known to exist
         all_steps.add(self)
         install_integrations()
 
@@ -384,7 +416,9 @@ class Steps:
 
         async def locate(block: GuardedBlock) -> str:
             local, payload = block.local, execution.payload
-            key = None if local.is_in_test else Locations.make_key(local.database, self._table, cluster, payload)
+            key = Locations.make_key(
+                None if local.is_in_test else local.database.get_peer(), self._table, cluster, payload
+            )
             if location := self._locations.find(key):
                 block.condition = location.condition
             elif location := await read_location(local.database, self._table, cluster):
@@ -393,6 +427,8 @@ class Steps:
                     self._note_location(location, declaration.database, payload, tx._transport)
             else:
                 raise MissingIdentity
+            execution.has_result_column = location.has_result_column
+            block.encode_result = lambda: execution.keep_result(work.result)
             return location.identity
 
         async def register(block: GuardedBlock) -> Call:
@@ -407,9 +443,7 @@ class Steps:
             step_scope.step_databases = (*scope.step_databases, local.database)
             return make_plain(step_scope.step)
 
-        async def keep_result() -> None:
-            if declaration.keeps_result:
-                execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
+        async def finish() -> None:
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
 
@@ -425,7 +459,7 @@ class Steps:
                 await tx._check_step_database(execution.payload["database"])
                 with enter_scope(step_scope):
                     async with self._guard(
-                        declaration, handle, UNREGISTERED, tx._deadline, register, keep_result, cluster=cluster
+                        declaration, handle, UNREGISTERED, tx._deadline, register, finish, cluster=cluster
                     ) as work:
                         if work.verdict == "RUN":
                             work.local.parent = step_scope.step
@@ -442,6 +476,8 @@ class Steps:
             elif tx._get_remaining_ms() == 1 and isinstance(error, Exception):
                 failure += f" {LATE}"
                 add_note(error, f"the step {declaration.name} has failed {LATE}")
+            if tx._failed_step is None and step_scope.step is not None and step_scope.step is not UNREGISTERED:
+                tx._failed_step = FailedStep.create(step_scope.step.branch, summarize_error(error))
             tx._scope.fail(failure, error.status if isinstance(error, Refused | Error) else None)
             raise
         finally:
@@ -477,21 +513,20 @@ class Steps:
                 block.check_failure()
                 check_losses(block)
 
-    async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
+    async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> bool:
+        """Return whether a compensation has run, now or earlier."""
         for _ in range(STALE_ATTEMPTS - 1):
             with contextlib.suppress(StaleRows):
                 return await self._attempt_callback(declaration, call, deadline)
-        await self._attempt_callback(declaration, call, deadline)
+        return await self._attempt_callback(declaration, call, deadline)
 
-    async def _attempt_callback(self, declaration: Declaration, call: Call, deadline: float | None) -> None:
+    async def _attempt_callback(self, declaration: Declaration, call: Call, deadline: float | None) -> bool:
         if call.op not in declaration.callbacks:
             raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
         try:
             body = json.loads(call.body)
             payload, kept = (body["payload"], body["result"]) if "resultKind" in body else (body, None)
             stored, context = dict(payload["arguments"]), dict(payload.get("context", {}))
-            stored |= {RESULT: kept["value"]} if kept is not None and RECORDS_ONLY not in payload else {}
-            names = {*payload.get(_values.NAMES, ()), *(kept or {}).get(_values.NAMES, ())}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         database, overwrites = declaration.database, Overwrites(call.xid, call.branch)
@@ -503,15 +538,22 @@ class Steps:
             ):
                 if work.verdict == "EMPTY" or (work.verdict == "RUN" and await has_other_schemas(work, payload)):
                     await self._check_database(payload, database.read_name(handle), work.local.database)
+                rows = work.local.rows
+                assert rows is not None
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON" and RECORDS_ONLY not in payload:
-                    raise Error("BUSY", "the step has committed, but this call does not have its result yet")
+                    kept = await rows.read_result(json.loads)
+                    if kept is None:
+                        raise Error("BUSY", "the step has committed, but neither this call nor its row has its result")
                 if work.verdict == "RUN" and call.op == "confirm":
                     await lock_confirms(work.local.database, self._table, call.xid)
                 if declaration.runs_callback(work.verdict):
                     await overwrites.lock_rows(work.local)
+                    stored |= {RESULT: kept["value"]} if kept is not None and RECORDS_ONLY not in payload else {}
+                    names = {*payload.get(_values.NAMES, ()), *(kept or {}).get(_values.NAMES, ())}
                     await invoke(declaration, call.op, work, stored, names)
         if work.verdict in REFUSALS:
             raise Error("CONFLICT", REFUSALS[work.verdict])
+        return rows.has_compensated()
 
     async def _query_caller(self, call: Call, payload: Mapping[str, Any]) -> bool:
         """Return whether the caller's row has committed.  If not, it is barred."""
@@ -575,27 +617,28 @@ class Steps:
             )
         return parse_call(request)
 
-    async def _respond(self, name: str, request: Request) -> tuple[int, bytes]:
+    async def _respond(self, name: str, request: Request) -> Answer:
         """Serve a callback.  Call it without an event loop unless `_is_async()`."""
         if name == PROBE:
-            return 200, json.dumps({"service": self._name_service()}).encode()
+            return Answer(200, json.dumps({"service": self._name_service()}).encode())
         try:
             call = self._verify(name, request)
         except Refused as refusal:
-            return refusal.status, str(refusal).encode()
+            return Answer(refusal.status, str(refusal).encode())
         try:
             if name == CALLER and call.op == "query":
-                return (200, DONE) if await self._query_caller(call, json.loads(call.body)) else (409, ABSENT)
+                is_committed = await self._query_caller(call, json.loads(call.body))
+                return Answer(200, DONE) if is_committed else Answer(409, ABSENT)
             if name not in self._declarations:
                 raise Error(
                     "NOT_FOUND", f"this service has no step {name}: import its module, or list it in former_names"
                 )
-            await self._run_callback(self._declarations[name], call)
+            is_undone = await self._run_callback(self._declarations[name], call)
         except Exception as error:
             message = f"the {call.op} of the step {name} has failed with {describe_failure(error)}"
             log.error("%r, for %r", message, call.xid, exc_info=None if isinstance(error, Error) else error)
-            return 500, message.encode()
-        return 200, DONE
+            return Answer(500, message.encode())
+        return Answer(200, DONE, "" if call.op != "cancel" else "undone" if is_undone else "none")
 
 
 async def open_work(declaration: Declaration, handle: object, deadline: float | None = None) -> Work:

@@ -4,16 +4,19 @@ import asyncio
 import base64
 import contextlib
 import dataclasses
+import functools
 import os
+import re
 import ssl
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
 from .._base.blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from .._base.call import Call
 from .._base.integrations import install_integrations
-from .._base.json import Encoded, name_fields
+from .._base.json import Encoded, decode, name_fields
+from .._base.keys import Key, derive_sender_key, find_keys
 from .._base.single_use import SingleUse, make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
@@ -27,6 +30,7 @@ from .global_block import run_global
 from .root import PREFIX
 from .transaction import AsyncTransaction, BaseTransaction, Mode, Transaction
 
+SIGNED_URL = re.compile(r"(?:https?|topic)://", re.IGNORECASE)
 CONTRADICTED = (
     "the message is {} although its local transaction has {}: repair the data, and let the handler of "
     "`query_url` enter a guard on the same database"
@@ -45,6 +49,10 @@ class Operation:
 
 def list_fields(operations: Sequence[Operation]) -> list[dict[str, Any]]:
     return [one._fields for one in operations]
+
+
+def list_urls(steps: Iterable[Mapping[str, Encoded]]) -> Iterator[object]:
+    return (decode(step[name].text) for step in steps for name in ("actionUrl", "compensateUrl") if name in step)
 
 
 class Step(Operation):
@@ -82,6 +90,7 @@ class BaseClient:
         timeout: float = 30,
         trace: Trace | None = None,
         cluster_identity: str | None = None,
+        propagation_key: Key | None = None,
     ) -> None:
         """Nothing is sent before the first request.
 
@@ -94,6 +103,9 @@ class BaseClient:
         cluster_identity
                    the only cluster to use, as `assentctl status` shows it.  The default is ASSENT_CLUSTER_IDENTITY.
                    Without one, the client learns it from the nodes.
+        propagation_key
+                   the secret that the services share, by which they verify its messages and sagas.  The default is
+                   ASSENT_PROPAGATION_KEY, as a setting of Django or in the environment.
         """
         if nodes is None:
             nodes = os.environ.get("ASSENT_ENDPOINTS", "")
@@ -116,11 +128,21 @@ class BaseClient:
             trace=trace,
             cluster_identity=cluster_identity,
         )
+        self._propagation_key = propagation_key
         install_integrations()
+
+    def _find_signer(self, urls: Iterable[object]) -> Callable[[str], str] | None:
+        """Return what derives the `signingKey` from the xid, if a message or saga with these URLs gets one."""
+        if not any(isinstance(url, str) and SIGNED_URL.match(url) for url in urls):
+            return None
+        keys = find_keys(self._propagation_key)
+        return functools.partial(derive_sender_key, keys[0]) if keys else None
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
         deadline = time.monotonic() + wait
         xid = xid if xid is not None else draw_xid()  # here, so that OutcomeUnknown can name it
+        if signer := self._find_signer(list_urls(fields.get("steps", ()))):
+            fields.setdefault("signing_key", signer(xid))
         try:
             submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
             return await await_end(self._transport, parse_state(submitted), deadline)
@@ -201,6 +223,9 @@ class AsyncClient(BaseClient):
         if is_connector(connection):
             raise TypeError("message_on_commit() takes a connection, not a function that opens one")
         transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps)
+        if signer := self._find_signer(list_urls(named)):
+            fields["xid"] = fields.get("xid") or draw_xid()
+            fields.setdefault("signing_key", signer(fields["xid"]))
         local = await open_local(connection)
         try:
             begun = await begin_new(
@@ -257,6 +282,8 @@ class AsyncClient(BaseClient):
         """Get the state of a transaction, after waiting up to `wait` seconds for its end."""
         deadline = time.monotonic() + wait
         pending = ["PREPARING"] if xid.startswith(PREFIX) else []  # its conclusion may be on its way
+        if pending:
+            await self._transport.flush_conclusions()
         return await await_end(self._transport, await fetch_state(self._transport, xid), deadline, *pending)
 
     async def acknowledge(

@@ -1,15 +1,15 @@
 """A transaction that the commit of its caller's local transaction decides (docs/reference/steps.md).
 
-    local begin --- work --- flush --- insert the row --- delegate --- local commit --- conclude
-                      '--- the first step begins it, here or in another service
+    local begin --- work --- flush --- insert the row --- (delegate) --- local commit --- conclude
+                      '--- the first step begins it, here or in another service, and stores the query for that row
 
-The row precedes the delegation, so the cluster's query waits for its lock.  If the local transaction began before the
-block, the block ends after the delegation, and a hook of that transaction concludes.
+The caller delegates only if a step may lack the query.  The row precedes that, so the query waits for its lock.  If the
+local transaction began before the block, the block ends before the commit, and a hook of that transaction concludes.
 """
 
 import contextlib
 import contextvars
-import functools
+import math
 import threading
 import time
 from collections.abc import AsyncIterator, Mapping
@@ -19,8 +19,9 @@ from .._base.blocking import is_blocking, is_in_event_loop, shield
 from .._base.integrations import find_integration
 from .._base.json import name_fields
 from .._base.scope import Block, Scope, current, enter_scope
-from .._databases.database import ENDED, Database
+from .._databases.database import DISCONNECTIONS, ENDED, Database, read_error_code
 from .._databases.savepoints import check_losses
+from .._databases.sql_text import COMMIT, COMMITTING
 from .._errors import Error, OutcomeUnknown, log, wrap_hook_errors
 from .._protocol.requests import COMMITTED, REPORT_SECONDS, begin_new, post_undecided
 from .._protocol.state import ROLLBACKS, State, limit_wait_ms, parse_state
@@ -40,8 +41,9 @@ IN_TEST = (
     "{} has done work that would commit, although the transaction of a TestCase never does: use TransactionTestCase, "
     "or replace the request in the test"
 )
-# The cluster has sent its query by then.
-CONCLUSION_SECONDS = 3.0
+COMMITTED_EARLY = "a statement inside the block has committed the earlier work of its local transaction"
+NOT_COMMITTED = "the local transaction has not committed"
+READ_ONLY = "a called service has run a step, but the read-only transaction of decided_by cannot record its commit"
 
 # In check_steps(): the transaction of its action, and the class that then stands for the cluster.
 simulation: contextvars.ContextVar[tuple[Any, type[DecidedTransaction]] | None] = contextvars.ContextVar(
@@ -59,7 +61,8 @@ def can_begin_on_demand(fields: Mapping[str, Any]) -> bool:
 
 class DecidedTransaction(DeferredTransaction):
     _is_claimed = True  # it has no parent
-    _branch = ""  # of the caller's row, once the cluster may have got the delegation
+    _has_row = False
+    _has_committed_early = False
 
     def __init__(self, transport: Transport, fields: Mapping[str, Any], caller: Caller, wait: float) -> None:
         role = Role(is_joined=False, outer=None)
@@ -70,11 +73,18 @@ class DecidedTransaction(DeferredTransaction):
         self._caller, self._wait, self._lock = caller, wait, threading.Lock()
         self.root = Root(self.xid, "", {name: named[name] for name in LABELS if name in named}, is_begun=False)
         self._is_decided_by_caller = True
-        self._awaits_conclusion = True  # until the delegation shows that the application could not miss it
         self._scope.effects, self._scope.markers, self._scope.savepoints = ([],), ([],), {}
 
     def _check_settings(self) -> None:
         self._caller.steps._read_settings()
+
+    def _announce_query(self) -> None:
+        """Call it before the work, whose steps and requests may run in other contexts."""
+        if self._is_on_demand:
+            self.root.query = self._caller.announce_query(self._transport.get_identity())
+
+    def _get_due(self) -> float:
+        return self._deadline or time.monotonic() + self._get_limit_ms() / 1000
 
     def _get_limit_ms(self) -> int:
         return self._get_remaining_ms() or self._timeout_ms or TIMEOUT_MS
@@ -89,7 +99,7 @@ class DecidedTransaction(DeferredTransaction):
         if self._is_on_demand:  # another service may be beginning it, which a branch without a step tolerates
             await self._post_registration(**self._name_root(), branch=self._draw_step_branch())
         else:
-            self._adopt(await begin_new(transport, "transaction/begin", **self._fields))
+            self._adopt(await begin_new(transport, "transaction/begin", self._get_due(), **self._fields))
             self._note_begin(self._incarnation)
 
     async def _start_step(self, execution: Execution) -> None:
@@ -112,6 +122,16 @@ class DecidedTransaction(DeferredTransaction):
         if self._caller.is_in_test:
             self._fail(IN_TEST.format(name))
 
+    def _note_caller_statement(self, start: str) -> None:
+        commits = COMMITTING if "mysql" in self._caller.database.KINDS else COMMIT
+        self._has_committed_early |= commits.match(start) is not None
+
+    async def _lend_database(self, handle: object, table: str) -> Database | None:
+        if not self._is_open or not self._caller.has_handle(handle):
+            return None
+        await self._caller.prepare_table(table)
+        return self._caller.database
+
     def _list_databases(self) -> list[Database]:
         return [self._caller.database]
 
@@ -126,18 +146,49 @@ class DecidedTransaction(DeferredTransaction):
         if self._incomplete or self._caller.database.has_failed():
             raise Error("CONFLICT", "a registration failed inside the block" if self._incomplete else ENDED)
         check_losses(self._scope)
+        if not self._is_begun and not self.root.has_counted_request:
+            return
+        if self._deadline is not None and time.monotonic() > self._deadline:
+            raise Error("TXN_DECIDED", f"the timeout of {self.xid} has passed")
+        await self._claim_requests()
+        self._has_row = await self._caller.write_row(
+            self.xid, await self._fetch_cluster(), self._transport, self._is_begun
+        )
+        if not self._has_row:
+            await self._check_absence()
+        elif self.root.has_unconfirmed or self.root.query is None:
+            await self._delegate()
         if self._is_begun:
-            await self._claim_requests()
-            query = await self._caller.write_row(self.xid, await self._fetch_cluster(), self._transport)
-            self._branch, query["incarnation"] = query["branch"], self._incarnation or None
-            delegated = await post_undecided(self._transport, "transaction/delegate", **query)
-            self.state = parse_state(delegated)
-            # An application that chooses the xid may repeat the block, which must then find it committed.
-            self._awaits_conclusion = delegated.get("hasConfirms", True) or not self.xid.startswith(PREFIX)
-            if self.state.status != "PREPARING":  # as the response to a repetition
+            self.state = State(self.xid, "PREPARING")
+
+    async def _check_absence(self) -> None:
+        """A read-only caller has no row that could decide."""
+        await self._fetch_begin(has_step=False)
+        if self._is_begun:
+            self._fail(READ_ONLY)
+        self._check_failures()
+
+    async def _delegate(self) -> None:
+        query = self.root.query or self._caller.describe_query()
+        fields = {"xid": self.xid, "incarnation": self._incarnation or None, "branch": query.branch}
+        fields |= {"query_url": query.url, "signing_key": query.signing_key}
+        try:
+            delegated = await post_undecided(
+                self._transport, "transaction/delegate", None, self._get_due(), payload=query.payload, **fields
+            )
+        except Error as error:
+            if error.code != "TXN_NOT_FOUND" or self._is_begun:
+                raise
+        else:
+            self._note_begin(delegated.get("incarnation", ""))
+            self._has_confirms |= delegated.get("hasConfirms", True)
+            if delegated["status"] != "PREPARING":  # as the response to a repetition
                 raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}")
+            await self._claim_requests()  # which fails if a copy of a failed request may have begun the transaction
+        self._caller.steps._maintenance.note_delegation(self._transport)
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
+        unknown = self._record_escape(COMMITTED_EARLY) if self._has_committed_early else None
         try:
             with shield():
                 await self._caller.rollback()
@@ -146,6 +197,8 @@ class DecidedTransaction(DeferredTransaction):
             await super()._roll_back(cause, wait)
         if not self._is_begun:
             self.state = State(self.xid, "ROLLED_BACK")
+        if unknown is not None and isinstance(cause, Exception):
+            raise unknown from cause
 
     async def _begin_for_rollback(self) -> None:
         """A step that may still arrive must find the transaction ended, and a doubt needs one that it can flag."""
@@ -153,20 +206,23 @@ class DecidedTransaction(DeferredTransaction):
             with shield():
                 await self._claim_request(self._draw_step_branch(), REPORT_SECONDS)
 
-    async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
-        if self._branch and await self._post_conclusion(False, wait):
-            return False
-        return await super()._request_rollback(doubt, reason, wait)
+    def _describe_rollback(self) -> dict[str, Any]:
+        """Use them only if the row can no longer commit."""
+        return super()._describe_rollback() | {"caller_branch": self._caller.branch}
+
+    def _may_block_query(self) -> bool:
+        return is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
 
     async def _post_conclusion(self, is_committed: bool, wait: float) -> bool:
-        """Return whether the cluster has accepted it.  Otherwise its query decides."""
-        may_block_query = is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
-        is_waiting = not (self._may_block_callbacks() if is_committed else may_block_query)
-        fields: dict[str, Any] = {"xid": self.xid, "branch": self._branch, "committed": is_committed}
+        """Return whether the cluster has accepted it.  Without a commit, it only has the query sent at once."""
+        is_waiting = not (self._may_block_callbacks() if is_committed else self._may_block_query())
+        fields: dict[str, Any] = {"xid": self.xid, "branch": self._caller.branch, "committed": is_committed}
         fields |= {"waitMs": wait_ms} if (wait_ms := is_waiting and limit_wait_ms(wait)) else {}
         try:
             with shield():
-                found = await self._transport.request("POST", "transaction/conclude", fields, timeout=REPORT_SECONDS)
+                found = await self._transport.request(
+                    "POST", "transaction/conclude", fields, None, REPORT_SECONDS, math.inf
+                )
                 self.state, self._has_nested = parse_state(found), found.get("nestedCount") != 0
                 return True
         except (Error, OutcomeUnknown) as error:
@@ -175,22 +231,18 @@ class DecidedTransaction(DeferredTransaction):
 
     async def _report_commit(self) -> None:
         """Call it only with proof that the row has committed."""
-        deadline = time.monotonic() + self._wait
-        if self._branch and self._awaits_conclusion and await self._post_conclusion(True, self._wait):
-            await self._await_commit(deadline)
-            return
-        self.state = State(self.xid, "COMMITTED")
-        if self._branch and not self._awaits_conclusion:
-            limit = time.monotonic() + CONCLUSION_SECONDS
-            await self._transport.background.start(functools.partial(self._conclude_aside, limit))
-
-    async def _conclude_aside(self, limit: float) -> None:
+        deadline, is_concluded = time.monotonic() + self._wait, not self._is_begun
+        # An application that chooses the xid may repeat the block, which must then find it committed.
+        is_awaited = self._is_begun and (self._has_confirms or not self.xid.startswith(PREFIX))
         try:
-            if time.monotonic() < limit:
-                fields = {"xid": self.xid, "branch": self._branch, "committed": True}
-                await self._transport.request("POST", "transaction/conclude", fields, timeout=REPORT_SECONDS)
-        except Exception as error:
-            log.debug("the conclusion of %r is left to the cluster's query: %s", self.xid, error)
+            is_concluded |= is_awaited and await self._post_conclusion(True, self._wait)
+        finally:
+            if not is_concluded:
+                self._transport.queue_conclusion(self.xid, self._caller.branch)
+        if is_awaited and is_concluded:
+            await self._await_commit(deadline)
+        else:
+            self.state = State(self.xid, "COMMITTED")
 
     async def _follow_end(self) -> None:
         """The local transaction has ended, and only the row tells how: a commit may silently roll back."""
@@ -202,23 +254,32 @@ class DecidedTransaction(DeferredTransaction):
             if self._caller.is_enclosed and self.state.outcome:  # its block has ended
                 log.warning("transaction %r has the outcome %s", self.xid, self.state.outcome)
             return
-        await self._post_conclusion(False, self._wait)
-        if is_committed is not None and self.state.status == "PREPARING":
-            self.state = State(self.xid, "ROLLING_BACK")
+        if is_committed is None:
+            await self._post_conclusion(False, self._wait)
+            return
+        self.state = State(self.xid, "ROLLING_BACK" if self._is_begun else "ROLLED_BACK")
+        if self._is_begun:
+            await self._request_rollback("", NOT_COMMITTED, 0 if self._may_block_query() else self._wait)
 
     async def _commit(self, wait: float) -> None:
-        caller = self._caller
-        if caller.is_enclosed and self._branch:
+        caller, database = self._caller, self._caller.database
+        ends_later, was_open = caller.is_enclosed and self._is_begun, not database.is_closed()
+        if ends_later:
             caller.call_at_end(self._follow_end)
         try:
             await caller.commit()
         except BaseException as error:
+            is_lost = was_open and (database.is_closed() or read_error_code(error) in DISCONNECTIONS)
             with shield():
                 await caller.rollback()
-            if not self._branch or caller.is_enclosed:
+            if caller.is_enclosed:
                 raise
             if not isinstance(error, Exception):
                 self._note_interruption(error)
+                raise
+            if not self._has_row:
+                if is_lost and not isinstance(error, Error):
+                    raise OutcomeUnknown("the connection was lost during the local commit", self.xid) from error
                 raise
             await self._follow_end()
             if self.state.status in ROLLBACKS:
@@ -227,7 +288,7 @@ class DecidedTransaction(DeferredTransaction):
                 raise OutcomeUnknown("the local commit has failed, and the query decides", self.xid) from error
             log.warning("transaction %r has committed, although its commit raised %s", self.xid, type(error).__name__)
         else:
-            if not (caller.is_enclosed and self._branch):
+            if not ends_later:
                 await self._report_commit()
         with wrap_hook_errors():
             await caller.run_hooks()
@@ -262,6 +323,7 @@ async def run_decided(
             tx._scope.decider = caller.owner
             try:
                 await caller.mark_transaction()
+                tx._announce_query()
                 try:
                     with tx._scope:
                         with check_context(tx):

@@ -42,12 +42,22 @@ class DeferredTransaction(BaseTransaction):
         tx._fields, tx._lock, tx._request_numbers = own, threading.Lock(), itertools.count(1)
         parent, incarnation = own["parent"], own.pop("incarnation")
         tx.root = Root(parent, incarnation, own.pop("labels"), bool(incarnation) or not parent.startswith(PREFIX))
+        tx.root.query = own.pop("query")
         return tx
 
     def format_begun(self) -> str:
         """The header Assent-Begun.  A step that has failed before its registration must prevent the commit too."""
         has_tried = self.root.may_have_work() or self._scope.failure or self._unvoted
         return (self.root.incarnation or "true") if has_tried else "false"
+
+    def format_announced(self) -> str:
+        """The header Assent-Announced."""
+        root = self.root
+        is_open = root.open_requests or self._unvoted
+        return "" if root.has_unconfirmed or is_open else self._get_caller_branch()
+
+    def _get_caller_branch(self) -> str:
+        return "" if self.root.query is None else self.root.query.branch
 
     def _get_limit_ms(self) -> int:
         """The timeout that the root gets if it begins now."""
@@ -73,10 +83,20 @@ class DeferredTransaction(BaseTransaction):
 
     async def _post_registration(self, timeout: float | None = None, /, **fields: Any) -> dict[str, Any]:
         if self._cluster and self._cluster != self._transport.get_identity():
-            await self._transport.adapt().check_identity(self._cluster, self.root.xid)
-        self.root.has_tried = True
-        owner = await super()._post_registration(timeout, **fields)
-        if owner["xid"] == self.root.xid:  # within XA it may be an outer transaction
+            await self._transport.adapt().check_identity(self._cluster, self.root.xid, self._get_due())
+        root, is_step = self.root, "step" in fields
+        query = root.query if fields["xid"] == root.xid else None
+        if is_step and query is not None and not root.has_stored_query:
+            fields |= {"caller_branch": query.branch, "query_url": query.url}
+            fields |= {"query_signing_key": query.signing_key, "query_payload": query.payload}
+        root.has_tried, is_confirmed = True, False
+        try:
+            owner = await super()._post_registration(timeout, **fields)
+            is_confirmed = query is not None and owner.get("callerBranch") == query.branch
+        finally:
+            root.has_stored_query |= is_confirmed
+            root.has_unconfirmed |= is_step and not is_confirmed
+        if owner["xid"] == root.xid:  # within XA it may be an outer transaction
             self._note_begin(owner.get("incarnation", ""))
         return owner
 
@@ -108,6 +128,7 @@ class DeferredTransaction(BaseTransaction):
         return await super()._register_step(execution)
 
     async def _ensure_begun(self) -> None:
+        self.root.has_unconfirmed = True  # only a step carries the query
         if self._is_begun:
             return
         async with self._claim():
@@ -120,7 +141,8 @@ class DeferredTransaction(BaseTransaction):
 
     async def _post_begin(self, transport: Transport) -> None:
         fields = self._fields | {"timeout_ms": self._get_remaining_ms()}
-        self._incarnation = (await begin_new(transport, "transaction/begin", **fields)).get("incarnation", "")
+        begun = await begin_new(transport, "transaction/begin", self._get_due(), **fields)
+        self._incarnation = begun.get("incarnation", "")
 
     async def _invite_request(self) -> Invitation:
         if self._is_begun or not self._is_decided_by_caller:
@@ -130,10 +152,14 @@ class DeferredTransaction(BaseTransaction):
 
     def _invite_to_root(self, xid: str) -> Invitation:
         self.root.open_requests.add(xid)
-        return Invitation(xid, self.root.xid, self.root.incarnation, self._get_limit_ms())
+        return Invitation(xid, self.root.xid, self.root.incarnation, self._get_limit_ms(), self.root.query)
 
     def _list_labels(self) -> Mapping[str, str]:
         return {} if self.root.is_begun else self.root.labels
+
+    def _count_request(self, is_confirmed: bool) -> None:
+        self.root.has_counted_request = True
+        self.root.has_unconfirmed |= not is_confirmed
 
     async def _follow_request(self, xid: str, begun: str | None, has_step: bool) -> None:
         root = self.root
@@ -151,7 +177,8 @@ class DeferredTransaction(BaseTransaction):
             self.root.has_tried = True
             return
         try:
-            found = await self._transport.adapt().request("GET", f"transaction/status/{quote(self.root.xid)}", {})
+            path = f"transaction/status/{quote(self.root.xid)}"
+            found = await self._transport.adapt().request("GET", path, {}, due=self._get_due())
         except Error as error:
             if error.code != "TXN_NOT_FOUND" or has_step:
                 self.root.has_tried = True
@@ -184,4 +211,5 @@ class DeferredTransaction(BaseTransaction):
             await super()._roll_back(cause, wait)
         await self._release()
         if self._steps and self._scope.failure and not self._is_begun:  # in case the caller gets another response
-            await report(self._transport, "transaction/rollback", xid=self.root.xid, reason="a step has failed")
+            fields = {"xid": self.root.xid, "reason": "a step has failed", **self._describe_rollback()}
+            await report(self._transport, "transaction/rollback", **fields)

@@ -8,10 +8,14 @@ import time
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from .._base.json import Encoded
+from .._protocol.requests import format_reason
+
 PREFIX = "tx-"
 LABELS = "owner", "businessType", "businessKey"  # the fields that a step gives the transaction which it begins
 TIMEOUT_MS = 60_000
 TIMEOUT_MS_MAX = 999_999_999
+FAILURE_BYTES_MAX = 500
 
 
 def draw_id(prefix: str) -> str:
@@ -25,6 +29,27 @@ class Invitation(NamedTuple):
     parent: str
     incarnation: str  # of the parent
     timeout_ms: int
+    query: Query | None = None
+
+
+class Query(NamedTuple):
+    """The callback by which the cluster asks for the caller's row."""
+
+    branch: str
+    url: str
+    payload: Encoded
+    signing_key: str
+    header: str = ""  # as it has arrived from the calling service
+
+
+class FailedStep(NamedTuple):
+    branch: str
+    message: str
+
+    @classmethod
+    def create(cls, branch: str, message: str) -> FailedStep:
+        text = format_reason(message).encode()[:FAILURE_BYTES_MAX].decode(errors="ignore")
+        return cls(branch, text)
 
 
 class Root:
@@ -34,6 +59,10 @@ class Root:
         self.has_tried = False  # this service, or one that it has called, has tried to register something
         self.open_requests: set[str] = set()  # the ids of those whose responses have not told what they have done
         self.unclaimed: list[str] = []  # those of the failed requests that have registered nothing
+        self.query: Query | None = None  # if the caller announces it
+        self.has_stored_query = False  # by the response to a step of this service
+        self.has_unconfirmed = False  # work that may lack the query, so the caller must delegate
+        self.has_counted_request = False  # of which a copy may have registered a step, whatever its response says
 
     def may_have_work(self) -> bool:
         """Of this service, or of those that it has called."""

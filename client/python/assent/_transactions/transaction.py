@@ -55,7 +55,7 @@ from .._protocol.state import (
 )
 from .._protocol.transport import Transport, quote
 from .lock_waits import branch_owners
-from .root import TIMEOUT_MS, Invitation, draw_id
+from .root import TIMEOUT_MS, FailedStep, Invitation, draw_id
 lazy from .._steps.steps import Execution
 
 Mode = Literal["XA", "AT", "TCC"]
@@ -128,6 +128,8 @@ class BaseTransaction:
         self._unrepeatable: list[object] = []  # the requests whose bodies have failed after their votes
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
+        self._has_confirms = False  # a TCC step has run here, or in a service that it has called
+        self._failed_step: FailedStep | None = None  # the first of the same
         self._needs_restoring = False  # an AT branch may have committed
         self._min_wait = 0.0  # after the commit
         self._has_nested = True  # until the cluster says otherwise
@@ -161,6 +163,13 @@ class BaseTransaction:
     def _note_remote_work(self, name: str) -> None:
         """`name` has done work in another service, which ends with this transaction."""
 
+    def _note_caller_statement(self, start: str) -> None:
+        """The local transaction that decides has run a statement, which begins so."""
+
+    async def _lend_database(self, handle: object, table: str) -> Database | None:
+        """If `handle` has the local transaction that decides, return it, ready for a row in the guard's `table`."""
+        return None
+
     def _list_databases(self) -> list[Database]:
         """The connections that it and the blocks around it have joined."""
         outer = self._outer._list_databases() if self._outer is not None else []
@@ -174,9 +183,13 @@ class BaseTransaction:
         """The transaction of its steps and requests, as the fields of a registration."""
         return {"xid": self.xid, "incarnation": self._incarnation or None}
 
+    def _get_due(self) -> float:
+        """When its steps and its commit stop waiting for the cluster."""
+        return self._deadline or math.inf
+
     async def _post_registration(self, timeout: float | None = None, /, **fields: Any) -> dict[str, Any]:
         try:
-            return await post_undecided(self._transport.adapt(), "transaction/step", timeout, **fields)
+            return await post_undecided(self._transport.adapt(), "transaction/step", timeout, self._get_due(), **fields)
         except Error as error:
             if error.code == "TXN_NOT_FOUND":
                 raise Error(error.code, f"{error.message}; all services must use one cluster and namespace") from error
@@ -187,6 +200,7 @@ class BaseTransaction:
         namespace, incarnation = self._transport.namespace, owner.get("incarnation", "")
         execution.call = Call(xid=owner["xid"], branch=branch, op="try", namespace=namespace, incarnation=incarnation)
         self._steps.append(execution)
+        self._has_confirms |= "confirm" in execution.declaration.callbacks
         return execution.call
 
     async def _start_step(self, execution: Execution) -> None:
@@ -199,16 +213,16 @@ class BaseTransaction:
         return await self._post_step(execution, self._draw_step_branch())
 
     async def _change_step(self, call: Call, **fields: Any) -> None:
-        path = "transaction/branch/change"
-        await post_undecided(self._transport.adapt(), path, xid=call.xid, branch=call.branch, **fields)
+        path, due = "transaction/branch/change", self._get_due()
+        await post_undecided(self._transport.adapt(), path, None, due, xid=call.xid, branch=call.branch, **fields)
 
     async def _fetch_cluster(self) -> str:
         """The identity of the cluster that needs the guard rows of its steps."""
-        return self._transport.get_identity() or await self._transport.adapt().fetch_identity()
+        return self._transport.get_identity() or await self._transport.adapt().fetch_identity(self._get_due())
 
     async def _finish_step(self, execution: Execution) -> None:
         """Call it before the step's local commit."""
-        if execution.kept is not None and (call := execution.call) is not None:
+        if execution.kept is not None and not execution.has_result_column and (call := execution.call) is not None:
             await self._change_step(call, result=execution.kept)
 
     def _may_block_callbacks(self) -> bool:
@@ -248,6 +262,13 @@ class BaseTransaction:
     def _list_labels(self) -> Mapping[str, str]:
         """Those with which another service's step would begin the transaction."""
         return {}
+
+    def _get_caller_branch(self) -> str:
+        """That of the query which its requests announce."""
+        return ""
+
+    def _count_request(self, is_confirmed: bool) -> None:
+        """A request, or a copy of it, may have registered a step.  `is_confirmed`: with the caller's query."""
 
     async def _follow_request(self, xid: str, begun: str | None, has_step: bool) -> None:
         """The request with this xid has not failed.  `begun` is the header Assent-Begun of its response."""
@@ -524,13 +545,19 @@ class BaseTransaction:
             # The write may be deliberate, so the application gets the exception that it expects.
             add_note(cause, f"transaction {self.xid} is rolled back, but {doubt}")
 
+    def _describe_rollback(self) -> dict[str, Any]:
+        """The further fields of that request."""
+        failed = self._failed_step
+        return {} if failed is None else {"failed_branch": failed.branch, "failure": failed.message or None}
+
     async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
         """Return whether it has waited for nested transactions, which may be of the mode AT."""
         undoes_later = self._mode != "XA" or self._has_children or bool(self._steps)  # XA has undone its work by now
         first_wait, path = wait if undoes_later else 0, "transaction/rollback"
-        if doubt and (state := await report_heuristic(self._transport, self.xid, doubt, first_wait)):
+        fields = {} if self._is_nested else self._describe_rollback()  # steps belong to the outermost transaction
+        if doubt and (state := await report_heuristic(self._transport, self.xid, doubt, first_wait, **fields)):
             self.state = state
-        elif response := await post_report(self._transport, path, first_wait, xid=self.xid, reason=reason):
+        elif response := await post_report(self._transport, path, first_wait, xid=self.xid, reason=reason, **fields):
             self.state = parse_state(response)
             if wait and response.get("nestedCount") and self.state.status != "ROLLED_BACK":
                 if not undoes_later:  # those of parent=

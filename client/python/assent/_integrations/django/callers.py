@@ -41,6 +41,8 @@ class DjangoCaller(Caller):
         self.is_in_test = is_in_test(wrapper)
         is_test_level = self.is_in_test and wrapper.atomic_blocks[-1]._from_testcase and wrapper not in blocks
         self.is_enclosed = not wrapper.get_autocommit() and not is_test_level
+        is_atomic = wrapper.in_atomic_block and wrapper.commit_on_exit
+        self.reports_end = not self.is_enclosed or (is_atomic and not any(wrapper.savepoint_ids))  # which drop hooks
         wrapper.close_if_health_check_failed()  # or atomic() would replace the connection
         wrapper.ensure_connection()
         self.database = wrap_connection(wrapper.connection)
@@ -52,7 +54,13 @@ class DjangoCaller(Caller):
             raise Error("CONFLICT", f"{ENDED}, or set_rollback(True), on the alias {wrapper.alias!r}")
         if wrapper.atomic_blocks[-1:] != [self._atomic]:
             raise Error("CONFLICT", "an atomic() that was entered inside the block is still open")
-        self.payload |= {TENANT: wrapper.schema_name} if has_tenants(wrapper) else {}
+
+    def has_handle(self, handle: object) -> bool:
+        alias: str = self._wrapper.alias
+        return alias == (handle if isinstance(handle, str) else getattr(handle, "alias", None))
+
+    def read_tenant(self) -> dict[str, str]:
+        return {TENANT: self._wrapper.schema_name} if has_tenants(self._wrapper) else {}
 
     async def commit(self) -> None:
         if not self.is_enclosed and not self.is_in_test:

@@ -72,7 +72,7 @@ class SessionCaller(Caller):
             raise ValueError(AUTOCOMMIT)
         self._transaction = session.get_transaction()
         is_explicit = self._transaction.origin is not SessionTransactionOrigin.AUTOBEGIN
-        self._commits = has_begun(session, connection)
+        self._commits = self.reports_end = has_begun(session, connection)
         self.is_enclosed = is_explicit or session.in_nested_transaction() or not self._commits
         if self.is_enclosed:
             if not self.database.KINDS and not driver.in_transaction:  # or SQLite's savepoint would commit
@@ -90,8 +90,18 @@ class SessionCaller(Caller):
         if not self._transaction.is_active or self._connection.invalidated:
             raise Error("CONFLICT", ENDED)
         prepare_commit(self._transaction)  # no code of the application runs between the row and the commit
+        self._start_transaction()
+
+    def _start_transaction(self) -> None:
         if self.database.is_autocommitting():  # the adapter for asyncpg begins with the first statement
             self._connection.exec_driver_sql("select 1")
+
+    def has_handle(self, handle: object) -> bool:
+        return unwrap_handle(handle)[0] is self._session
+
+    async def prepare_table(self, table: str) -> None:
+        await super().prepare_table(table)
+        await call(self._is_async, self._start_transaction)
 
     async def flush(self) -> None:
         await call(self._is_async, self._flush)
