@@ -3,6 +3,7 @@ package assent.client;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.internal.global.CallerQuery;
 import assent.client.internal.global.Invitation;
 import assent.client.internal.global.StepTransactions;
 import java.io.IOException;
@@ -34,6 +35,19 @@ class CoreProtocolTest {
                 .collect(Collectors.toMap(header -> header.group(1), header -> header.group(2)));
         assertTrue(Signature.isValid(key.getBytes(StandardCharsets.US_ASCII), "POST", "/assent/steps/reserve", headers::get,
                 "{\"count\":2}".getBytes(StandardCharsets.UTF_8), 1_800_000_000_000L));
+    }
+
+    @Test
+    void theQueryAndTheSenderHaveTheirKeys() throws IOException {
+        String header = findInPage("Assent-Query: (.*)").get(0).group(1);
+        List<byte[]> keys = Invitation.parseKeys(List.of(KEY));
+        CallerQuery received = CallerQuery.verify(header, keys, XID);
+        assertEquals(findInPage("Its signing key is `(\\w{64})`").get(0).group(1), received.deriveKey());
+        assertEquals(header, new StepTransactions(null, List.of(KEY))
+                .describeQuery(received.branch(), "http://shop/assent/steps/assent-caller", Json.read(new byte[] {'{', '}'}))
+                .formatHeader(XID));
+        assertEquals(findInPage("`order-7` is\\s+`(\\w{64})`").get(0).group(1),
+                new SenderKeys(keys).findKey("order-7", "http://shop/events"));
     }
 
     @Test

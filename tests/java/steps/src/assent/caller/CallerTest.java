@@ -15,6 +15,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.client.propagation.HttpPropagation;
 import assent.jta.AssentJta;
@@ -23,19 +24,25 @@ import assent.spring.steps.StepTester;
 import assent.spring.web.AssentHttpInterceptor;
 import com.sun.net.httpserver.HttpServer;
 import com.zaxxer.hikari.HikariDataSource;
+import com.zaxxer.hikari.HikariPoolMXBean;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
 import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.net.InetSocketAddress;
+import java.net.http.HttpClient;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.logging.SimpleFormatter;
@@ -51,8 +58,16 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.springframework.context.Lifecycle;
+import org.springframework.core.Ordered;
 import org.springframework.dao.DataAccessException;
 import org.springframework.dao.DuplicateKeyException;
+import org.springframework.http.client.BufferingClientHttpRequestFactory;
+import org.springframework.http.client.ClientHttpRequestFactory;
+import org.springframework.http.client.HttpComponentsClientHttpRequestFactory;
+import org.springframework.http.client.JdkClientHttpRequestFactory;
+import org.springframework.http.client.JettyClientHttpRequestFactory;
+import org.springframework.http.client.ReactorClientHttpRequestFactory;
+import org.springframework.http.client.SimpleClientHttpRequestFactory;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.EntityManagerHolder;
@@ -69,6 +84,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.util.ClassUtils;
 import org.springframework.web.client.HttpServerErrorException;
+import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.context.request.RequestContextHolder;
 import org.springframework.web.context.request.ServletRequestAttributes;
@@ -276,7 +292,7 @@ class CallerTest {
         shop.toCluster.lostResponse = "delegate";
         requireCause("has not let its caller decide", () -> shop.run(status -> order(shop)));
         requireOutcome(shop, false);
-        assertTrue(shop.fromCluster.requests.contains("assent-caller 409"));
+        assertEquals(List.of("credit 200"), shop.fromCluster.requests); // its rollback saves the query
     }
 
     @InEachShop
@@ -297,11 +313,150 @@ class CallerTest {
     }
 
     @Test
-    void aFailedCommitWithoutTheClusterHasAnUnknownOutcome() {
+    void aFailedCommitWhoseRowCannotBeReadHasAnUnknownOutcome() {
         Instance shop = SHOPS.get(2);
-        shop.toCluster.lostRequest = "conclude";
-        assertThrows(OutcomeUnknownException.class, () -> orderWithFault(shop, () -> findConnection(shop).abort(Runnable::run)));
+        Instance same = SHOPS.get(0);
+        try {
+            assertThrows(OutcomeUnknownException.class, () -> orderWithFault(shop, () -> {
+                findConnection(shop).abort(Runnable::run);
+                same.sql.execute("alter table assent_branch rename column calls to hidden");
+            }));
+        } finally {
+            same.sql.execute("alter table assent_branch rename column hidden to calls");
+        }
         requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aRollbackAfterTheApplicationsOwnCommitIsFlagged(Instance shop) {
+        assertThrows(OutcomeUnknownException.class, () -> shop.run(status -> {
+            order(shop);
+            shop.sql.execute("commit");
+            throw new ArithmeticException();
+        }));
+        assertEquals(List.of(true, "HEURISTIC"), List.of(shop.hasOrder(id), CLIENT.status(xid).outcome()));
+    }
+
+    /** With JPA, the entity manager outlives the transaction, as that of open-in-view does. */
+    @InEachShop
+    void aRollbackIsReportedWithoutAConnection(Instance shop) {
+        HikariPoolMXBean pool = ((HikariDataSource) shop.sql.getDataSource()).getHikariPoolMXBean();
+        List<Object> seen = new CopyOnWriteArrayList<>();
+        EntityManagerFactory unit = shop.hasJpa ? shop.context.getBean(EntityManagerFactory.class) : null;
+        shop.toCluster.observer = name -> seen.add(name + " " + pool.getActiveConnections());
+        try (EntityManager view = unit == null ? null : unit.createEntityManager()) {
+            if (view != null) {
+                TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(view));
+            }
+            shop.run(template -> template.setIsolationLevel(TransactionDefinition.ISOLATION_SERIALIZABLE), status -> {
+                order(shop);
+                Connection own = findConnection(shop);
+                Synchronizations.runAfterCompletion(Ordered.LOWEST_PRECEDENCE, outcome -> seen.add(findConnection(shop) == own));
+                status.setRollbackOnly();
+            });
+            shop.run(status -> shop.insertOrder(-id));
+        } finally {
+            if (unit != null) {
+                TransactionSynchronizationManager.unbindResource(unit);
+            }
+        }
+        assertEquals(List.of(true, "rollback 0"), seen.subList(seen.indexOf(true), seen.indexOf(true) + 2));
+        assertEquals(List.of(true, 0), List.of(shop.hasOrder(-id), pool.getActiveConnections()));
+        requireOutcome(shop, false);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void anAnnouncedQueryReplacesTheDelegation(boolean isPostgresql) throws IOException {
+        try (Instance shop = new Instance(isPostgresql, false)) {
+            shop.start("assent.propagation.services=" + shop.url);
+            shop.context.getBean("assentStepMaintenance", Lifecycle.class).start();
+            await(() -> {
+                shop.reset();
+                shop.run(status -> shop.steps.hold(-id, NOTHING));
+                return !shop.toCluster.requests.contains("delegate 200");
+            });
+
+            shop.reset();
+            shop.run(status -> {
+                order(shop);
+                shop.call(shop, () -> shop.steps.hold(-id, NOTHING));
+            });
+            assertEquals(List.of("step 200", "step 200", "conclude 200"),
+                    shop.toCluster.requests.stream().filter(each -> !each.startsWith("prune-age")).toList());
+            assertEquals(List.of("hold 200"), shop.fromCluster.requests);
+            requireOutcome(shop, true);
+
+            openCredit();
+            assertEquals("TXN_DECIDED", assertThrows(AssentException.class, () -> shop.run(status -> {
+                order(shop);
+                CLIENT.post("/transaction/rollback", Map.of("xid", xid));
+                await(() -> CLIENT.status(xid).hasEnded());
+            })).code());
+            requireOutcome(shop, false);
+        }
+    }
+
+    @Test
+    void aCallersOwnTimeoutEndsItsWaitForTheCluster() throws IOException {
+        try (Instance shop = new Instance(true, false)) {
+            shop.start("assent.request-timeout=1h");
+            shop.run(status -> shop.steps.hold(-id, NOTHING));
+            Semaphore responses = new Semaphore(0);
+            shop.toCluster.observer = name -> responses.acquireUninterruptibly();
+            try {
+                requireCause("cannot register", () -> shop.run(template -> template.setTimeout(1), status -> order(shop)));
+            } finally {
+                responses.release(Integer.MAX_VALUE);
+            }
+            assertFalse(shop.hasOrder(id));
+        }
+    }
+
+    /** Each of these clients follows redirects by itself. */
+    static List<ClientHttpRequestFactory> listHttpClients() {
+        reactor.netty.http.client.HttpClient netty = reactor.netty.http.client.HttpClient.create().followRedirect(true);
+        return List.of(new SimpleClientHttpRequestFactory(), new HttpComponentsClientHttpRequestFactory(),
+                new JdkClientHttpRequestFactory(HttpClient.newBuilder().followRedirects(HttpClient.Redirect.NORMAL).build()),
+                new JettyClientHttpRequestFactory(), new ReactorClientHttpRequestFactory(netty),
+                new BufferingClientHttpRequestFactory(new SimpleClientHttpRequestFactory()));
+    }
+
+    @ParameterizedTest
+    @MethodSource("listHttpClients")
+    void theSignedHeadersStayWithinTheirOrigin(ClientHttpRequestFactory factory) throws IOException {
+        Instance shop = SHOPS.get(2);
+        List<Boolean> arrivals = new CopyOnWriteArrayList<>();
+        HttpServer mock = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+        int port = mock.getAddress().getPort();
+        mock.createContext("/", exchange -> {
+            try (exchange) {
+                String host = exchange.getRequestURI().getPath().substring(1);
+                if (host.equals("end")) {
+                    arrivals.add(exchange.getRequestHeaders().containsKey("Assent-Transaction"));
+                }
+                exchange.getResponseHeaders().set("Assent-Begun", "false");
+                exchange.getResponseHeaders().set("Location", "http://" + host + ":" + port + "/end");
+                exchange.sendResponseHeaders(host.equals("end") ? 200 : 307, -1);
+            }
+        });
+        mock.start();
+        String url = "http://127.0.0.1:" + port;
+        RestTemplate template = new RestTemplate(factory);
+        template.getInterceptors().add(new AssentHttpInterceptor(
+                new HttpPropagation(shop.context.getBean(Engine.class), List.of("k".repeat(32))), List.of(url)));
+        try {
+            for (Consumer<String> get : List.<Consumer<String>>of(to -> template.getForEntity(to, Void.class),
+                    to -> RestClient.create(template).get().uri(to).retrieve().toBodilessEntity())) {
+                arrivals.clear();
+                shop.run(status -> get.accept(url + "/127.0.0.1"));
+                requireCause("has responded with 307", () -> shop.run(status -> get.accept(url + "/localhost")));
+                get.accept(url + "/localhost");
+                assertEquals(List.of(true, false), arrivals);
+            }
+        } finally {
+            mock.stop(0);
+        }
     }
 
     @InEachShop

@@ -14,6 +14,7 @@ import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executors;
 import java.util.function.BiConsumer;
+import java.util.function.Consumer;
 
 /** Stands before a node or a service, records the requests, and can lose those for one path. */
 final class Gateway implements AutoCloseable {
@@ -27,6 +28,8 @@ final class Gateway implements AutoCloseable {
     volatile String target;
     volatile String lostRequest = "";
     volatile String lostResponse = "";
+    /** It gets the last segment of each path before the request goes on. */
+    volatile Consumer<String> observer;
     private final HttpServer server = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
 
     Gateway() throws IOException {
@@ -43,6 +46,7 @@ final class Gateway implements AutoCloseable {
         target = newTarget;
         lostRequest = "";
         lostResponse = "";
+        observer = name -> { };
         requests.clear();
     }
 
@@ -63,6 +67,7 @@ final class Gateway implements AutoCloseable {
         try (exchange) {
             String name = exchange.getRequestURI().getPath().replaceFirst(".*/", "");
             byte[] sent = exchange.getRequestBody().readAllBytes();
+            observer.accept(name);
             HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(target + exchange.getRequestURI()))
                     .method(exchange.getRequestMethod(), HttpRequest.BodyPublishers.ofByteArray(sent));
             copyHeaders(exchange.getRequestHeaders(), request::header);

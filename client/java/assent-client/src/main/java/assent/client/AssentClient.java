@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.global.Invitation;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.io.InputStream;
@@ -40,8 +41,10 @@ public final class AssentClient {
     private static final int MARKED_XID_LENGTH_MIN = 18;
     /** The longest wait of one request, which stays below the timeout of an attempt. */
     private static final long WAIT_MS_MAX = 2500;
+    private static final Duration BACKGROUND_TIMEOUT = Duration.ofMinutes(1);
     private static final Pattern XID_IN_PATH = Pattern.compile("/(?:transaction/(?:status/)?|freeze/)([^/?]+)");
 
+    final SenderKeys senderKeys;
     private final Transport transport;
     private final String namespace;
     private final String application;
@@ -52,6 +55,7 @@ public final class AssentClient {
         application = b.application;
         Supplier<String> token = b.token;
         trace = b.trace;
+        senderKeys = new SenderKeys(b.propagationKeys);
         boolean needsTls = b.tls != null || token != null;
         transport = new Transport(parseNodes(b.nodes, needsTls), b.tls, b.timeout, b.clusterIdentity, () -> {
             Map<String, String> headers = new HashMap<>(getTraceContext());
@@ -73,6 +77,7 @@ public final class AssentClient {
         this.namespace = original.namespace;
         this.application = original.application;
         this.trace = original.trace;
+        this.senderKeys = original.senderKeys;
     }
 
     Map<String, String> getTraceContext() {
@@ -87,6 +92,14 @@ public final class AssentClient {
     /** A client with the same settings and connections that repeats its requests for {@code timeout}. */
     public AssentClient withTimeout(Duration timeout) {
         return new AssentClient(transport.withTimeout(requirePositive(timeout)), this);
+    }
+
+    /**
+     * Not part of the API. A client for the requests on which a step or a commit waits. They end after {@code limitNanos} at
+     * the latest, and soon while the cluster is down.
+     */
+    public AssentClient failFast(long limitNanos) {
+        return new AssentClient(transport.failFast(limitNanos), this);
     }
 
     /** The namespace; empty for the default one. */
@@ -213,6 +226,25 @@ public final class AssentClient {
         return post(path, fields, idempotencyKey, true);
     }
 
+    /** Not part of the API. Like {@link #post(String, Map)}, but concurrent requests may share a batch. */
+    public JsonNode postShared(String path, Map<String, ?> fields) {
+        return transport.location.queue.send(transport, transport.describeWork("POST", path, Json.write(fields),
+                UUID.randomUUID().toString(), false, (String) fields.get("xid")), getTraceContext());
+    }
+
+    /** Not part of the API. Posts an idempotent request in the background, and repeats it for up to a minute. */
+    public void postLater(String path, Map<String, ?> fields) {
+        Transport patient = transport.withTimeout(BACKGROUND_TIMEOUT);
+        transport.location.queue.sendLater(patient,
+                patient.describeWork("POST", path, Json.write(fields), null, false, (String) fields.get("xid")),
+                getTraceContext());
+    }
+
+    /** Not part of the API. Waits for the requests of {@link #postLater}, but no longer than {@code limit}. */
+    public void awaitBackground(Duration limit) {
+        transport.location.queue.drain(limit);
+    }
+
     private JsonNode post(String path, Map<String, ?> fields, String key, boolean isCallersKey) {
         String xid = fields.get("xid") instanceof String text ? text : null;
         return transport.send("POST", path, Json.write(fields), key, isCallersKey, xid);
@@ -283,6 +315,7 @@ public final class AssentClient {
         private String clusterIdentity;
         private Supplier<String> token;
         private Supplier<Map<String, String>> trace = Map::of;
+        private List<byte[]> propagationKeys = List.of();
         private SSLContext tls;
         private Duration timeout = Duration.ofSeconds(30);
 
@@ -365,6 +398,15 @@ public final class AssentClient {
         /** Uses TLS with this context, for example with a client certificate. */
         public Builder sslContext(SSLContext context) {
             tls = context;
+            return this;
+        }
+
+        /**
+         * The secrets that the services share. With the first, the HTTP calls of its messages and sagas are signed, and
+         * {@link Guard#receiving} verifies them with all.
+         */
+        public Builder propagationKeys(List<String> keys) {
+            propagationKeys = keys.isEmpty() ? List.of() : Invitation.parseKeys(keys);
             return this;
         }
 

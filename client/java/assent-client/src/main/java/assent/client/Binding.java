@@ -70,6 +70,11 @@ final class Binding {
         }
     }
 
+    /** Whether {@link #checkWork} may refuse anything. */
+    boolean hasEarlier() {
+        return !earlier.isEmpty();
+    }
+
     /** Throws for a request that would continue, repeat or resolve the work of an earlier cluster. */
     void checkWork(String path, String xid, String key) {
         if (earlier.isEmpty()) {

@@ -18,6 +18,8 @@ public final class Call {
 
     /** Whether it is a compensation whose action is known to have succeeded. */
     boolean followsSuccess;
+    /** For a broker's message: how long its row is needed, or 0. */
+    long keepSeconds;
     private boolean isMessage;
     private boolean onlyWaited;
     private final String namespace;

@@ -10,6 +10,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
 import java.sql.Statement;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
@@ -36,6 +37,10 @@ public final class Guard {
 
     private final DataSource dataSource;
     private final List<byte[]> keys;
+    /** Null unless it accepts the calls of the services that share a key. */
+    private final SenderKeys senders;
+    /** How long a consumer's rows are needed; 0 for ever. */
+    private final long keepSeconds;
 
     /** What the guard rows say about a call. Only {@code RUN} lets the effect run. */
     public enum Verdict {
@@ -79,9 +84,11 @@ public final class Guard {
         void read(GuardRows rows, Verdict verdict) throws SQLException;
     }
 
-    private Guard(DataSource dataSource, List<byte[]> keys) {
+    private Guard(DataSource dataSource, List<byte[]> keys, SenderKeys senders, long keepSeconds) {
         this.dataSource = dataSource;
         this.keys = keys;
+        this.senders = senders;
+        this.keepSeconds = keepSeconds;
         LocalTransaction.listObservers().forEach(observer -> observer.checkSource(dataSource));
     }
 
@@ -97,12 +104,36 @@ public final class Guard {
         if (copies.isEmpty() || copies.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
             throw new IllegalArgumentException("a signed guard needs keys of at least " + KEY_BYTES_MIN + " bytes");
         }
-        return new Guard(dataSource, copies);
+        return new Guard(dataSource, copies, null, 0);
+    }
+
+    /**
+     * A guard for the HTTP messages and saga steps of the services that share the client's propagation key. It also accepts
+     * the calls that are signed with one of {@code secrets}, as {@link #signed} does.
+     */
+    public static Guard receiving(DataSource dataSource, AssentClient client, byte[]... secrets) {
+        if (client.senderKeys.keys().isEmpty()) {
+            throw new IllegalArgumentException("the client has no key to verify calls with: set assent.propagation.key, or call "
+                    + "propagationKeys() of its builder");
+        }
+        return new Guard(dataSource, secrets.length == 0 ? List.of() : signed(dataSource, secrets).keys, client.senderKeys, 0);
+    }
+
+    /** The same guard for consumers whose broker repeats a message within {@code retention}. Older rows may be pruned. */
+    public Guard keepMessages(Duration retention) {
+        return new Guard(dataSource, keys, senders, countSeconds(retention));
+    }
+
+    private static long countSeconds(Duration retention) {
+        if (retention.toSeconds() < 1) {
+            throw new IllegalArgumentException("retention: it must be at least a second");
+        }
+        return retention.toSeconds();
     }
 
     /** A guard that verifies no signatures, for an application's own tries or otherwise authenticated calls. */
     public static Guard unsigned(DataSource dataSource) {
-        return new Guard(dataSource, List.of());
+        return new Guard(dataSource, List.of(), null, 0);
     }
 
     /** Creates the table if it is missing. */
@@ -141,8 +172,10 @@ public final class Guard {
 
     private int handleCall(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)
             throws SQLException {
-        if (!keys.isEmpty() && keys.stream().noneMatch(key -> isSigned(key, method, target, headers, body))) {
-            LOG.log(Level.WARNING, "Rejected a call whose Assent-Signature is missing, wrong or expired");
+        boolean isAccepted = senders == null ? keys.isEmpty() : senders.isSigned(method, target, headers, body);
+        if (!isAccepted && keys.stream().noneMatch(key -> isSigned(key, method, target, headers, body))) {
+            LOG.log(Level.WARNING, "Rejected a call whose {0} is missing, wrong or expired",
+                    senders == null ? "Assent-Signature" : SenderKeys.HEADER);
             return 401;
         }
         Call call;
@@ -204,6 +237,10 @@ public final class Guard {
      */
     public void handleStep(AssentClient client, Function<String, ?> headers, Object body, StepCall.Action action,
             StepCall.Compensation compensation) throws SQLException {
+        if (senders != null && keys.isEmpty()) {
+            throw new IllegalStateException("only HTTP calls have their sender's signature: give the guard the broker's secret, "
+                    + "or use Guard.unsigned()");
+        }
         new StepDelivery(keys, ignoreCase(StepDelivery.decodeHeaders(headers)), body)
                 .handle(this, client, action, compensation);
     }
@@ -254,24 +291,6 @@ public final class Guard {
         new GuardRows(connection, null, null, 0).checkTable();
     }
 
-    /** Not part of the API. {@code finish} is the last statement before the commit, and fails if the transaction has ended. */
-    public record Entry(Verdict verdict, OwnSql.Work<Void> finish) {
-    }
-
-    /** Not part of the API. Like {@link #enter}, for work that could end the transaction without an error. */
-    public static Entry enterUnfinished(Connection connection, Call call) throws SQLException {
-        GuardRows rows = new GuardRows(connection, call, null, 0);
-        Verdict verdict = checkVerdict(call, rows.enterUnfinished());
-        return new Entry(verdict, () -> {
-            if (verdict == Verdict.RUN) {
-                rows.markFinished();
-            } else if (verdict == Verdict.EMPTY && rows.enter() != Verdict.DUPLICATE) {
-                throw new SQLException("the local transaction of " + call.branch() + " was rolled back during its work");
-            }
-            return null;
-        });
-    }
-
     /**
      * Runs the effect in a local transaction unless {@code consumer} has already handled the broker's message with these
      * headers. Its id is {@code Assent-Message-Id}, or {@code id} if another producer has sent it. Acknowledge it afterwards.
@@ -281,6 +300,7 @@ public final class Guard {
      */
     public boolean consumeMessage(String consumer, UnaryOperator<String> headers, Effect effect) throws SQLException {
         Call delivery = Call.ofDelivery(consumer, findMessageId(headers));
+        delivery.keepSeconds = keepSeconds;
         return isFirst(run(delivery, effect, RowsReader.NONE, NOTHING), delivery);
     }
 
@@ -288,6 +308,14 @@ public final class Guard {
     public static boolean consumeMessage(Connection connection, String consumer, UnaryOperator<String> headers)
             throws SQLException {
         Call delivery = Call.ofDelivery(consumer, findMessageId(headers));
+        return isFirst(enter(connection, delivery), delivery);
+    }
+
+    /** The same with the retention of {@link #keepMessages}. */
+    public static boolean consumeMessage(Connection connection, String consumer, UnaryOperator<String> headers,
+            Duration retention) throws SQLException {
+        Call delivery = Call.ofDelivery(consumer, findMessageId(headers));
+        delivery.keepSeconds = countSeconds(retention);
         return isFirst(enter(connection, delivery), delivery);
     }
 
@@ -352,7 +380,7 @@ public final class Guard {
         }
     }
 
-    private static Verdict checkVerdict(Call call, Verdict verdict) {
+    static Verdict checkVerdict(Call call, Verdict verdict) {
         if (verdict == Verdict.EMPTY && call.followsSuccess) {
             throw new MissingRow(call);
         }

@@ -44,6 +44,7 @@ final class GuardRows {
     private static final String UPSERT = INSERT + "on duplicate key update calls = calls + 1";
     private static final String SELECT_EXACT = "select state, token, calls from assent_branch where xid = ? and branch = ? and "
             + "convert(xid using utf8mb4) = cast(? as binary) and convert(branch using utf8mb4) = cast(? as binary) for update";
+    private static final String DIVISION_BY_ZERO = "22012";
     private static final String NO_MATCHING_KEY = "42P10";
     /** Only the statement that creates a row leaves {@code calls} at 1. */
     private static final String OR_LOCK =
@@ -276,11 +277,30 @@ final class GuardRows {
         return enter();
     }
 
+    /** Like {@link #enterUnfinished}. Most compensations find their step's row, so one statement does for them. */
+    Verdict enterStep() throws SQLException {
+        boolean isShort = postgresql && call.op().equals("cancel") && !ROLE_SWITCHERS.contains(hashDatabase());
+        return isShort && replaceState(TRIED, -CANCELLED, " and " + DURABLE + " is not null") ? Verdict.RUN : enterUnfinished();
+    }
+
+    boolean isCancelled() throws SQLException {
+        return select(findStateKey(), "2").state == CANCELLED;
+    }
+
+    void cancelTombstone() throws SQLException {
+        replaceState(TOMBSTONE, CANCELLED, "");
+    }
+
     /** The last statement before the commit. It fails if the transaction was rolled back during the work. */
     void markFinished() throws SQLException {
+        markFinished(null, false);
+    }
+
+    /** {@code result} is stored unless it is null. With {@code mayCommit}, PostgreSQL gets the commit in the same round trip. */
+    void markFinished(String result, boolean mayCommit) throws SQLException {
         String ofEffect = role == null ? null : switchRole(role);
         try {
-            if (!replaceState(-targetState(), targetState(), "")) {
+            if (!writeFinalState(result, mayCommit && postgresql && role == null)) {
                 throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
                         + " was rolled back before its work had finished, or that work has switched to another schema or "
                         + "database");
@@ -293,6 +313,26 @@ final class GuardRows {
         }
         if (ofEffect != null) { // for the last flush and for deferred triggers
             switchRole(ofEffect);
+        }
+    }
+
+    private boolean writeFinalState(String result, boolean commits) throws SQLException {
+        int state = targetState();
+        String update = "update assent_branch set " + (result == null ? "" : "result = ?, ")
+                + "state = ?, update_time = current_timestamp(6) where xid = ? and branch = ? and state = ?";
+        Object[] values = result == null ? new Object[] {state, findStateKey(), call.branch(), -state}
+                : new Object[] {result, state, findStateKey(), call.branch(), -state};
+        if (!commits) {
+            return run(PreparedStatement::getUpdateCount, update, values) == 1;
+        }
+        try { // only an error keeps the server from the commit
+            return run(statement -> true, "with finished as (" + update + " returning 1) select 1 / count(*) from finished; "
+                    + "commit", values);
+        } catch (SQLException e) {
+            if (!DIVISION_BY_ZERO.equals(e.getSQLState())) {
+                throw e;
+            }
+            return false;
         }
     }
 
@@ -335,7 +375,7 @@ final class GuardRows {
     private void lock(int first) throws SQLException {
         checkTable();
         if (scopedKey == null) {
-            row = lockPlain(first, call.token());
+            row = lockPlain(first, call.keepSeconds > 0 ? call.keepSeconds : call.token());
         } else {
             row = !postgresql || first == UNBOUND ? insertOrLock(scopedKey, SHARED, call.token()) : execute(INSERT_BOTH,
                     SHARED, call.token(), scopedKey, call.branch(), applySign(first), CLAIMED, call.xid(), call.branch());

@@ -12,6 +12,7 @@ final class Location {
     /** The largest timestamp that the client has returned. */
     final AtomicLong timestamp = new AtomicLong();
 
+    final RequestQueue queue = new RequestQueue();
     volatile Membership membership;
     volatile int moves;
 

@@ -29,6 +29,12 @@ final class Membership {
     final List<URI> nodes;
     /** Null until the cluster is known. */
     volatile Binding binding;
+    final Outage outage;
+    /** The endpoint of the next request. */
+    volatile int current;
+    /** Until then, followers forward requests to the leader. */
+    volatile long forwardUntil = System.nanoTime();
+
     private final Connections connections;
     private final Supplier<Map<String, String>> headers;
     private final String configured;
@@ -60,6 +66,7 @@ final class Membership {
             Binding source) {
         this.source = source;
         this.nodes = nodes;
+        this.outage = new Outage(nodes.size());
         this.connections = connections;
         this.headers = headers;
         this.configured = configured;

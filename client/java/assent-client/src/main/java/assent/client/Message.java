@@ -5,7 +5,6 @@ import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -38,7 +37,7 @@ public final class Message {
 
     /** Sends the message unconditionally and waits up to {@code wait} for its delivery. */
     public TransactionState submit(Duration wait) {
-        return client.postAndWait("/transaction/message", fields, wait);
+        return client.postAndWait("/transaction/message", client.senderKeys.addKey(fields), wait);
     }
 
     /**
@@ -53,7 +52,7 @@ public final class Message {
         if ((queryUrl == null || queryUrl.isEmpty()) && fields.get("resource") == null) {
             throw new IllegalArgumentException("queryUrl is empty, so the cluster could not ask whether the work has committed");
         }
-        Map<String, Object> prepare = new LinkedHashMap<>(fields);
+        Map<String, Object> prepare = client.senderKeys.addKey(fields);
         prepare.put("queryUrl", queryUrl);
         JsonNode prepared = client.post("/transaction/message/prepare", prepare);
         Call call = new Call(client.namespace(), xid, prepared.path("incarnation").asText(), "00", "action", 0);

@@ -55,8 +55,8 @@ final class OutboxMessage {
     private record CheckedHeaders(List<Map.Entry<String, String>> entries, String json) {
     }
 
-    OutboxMessage(Saga saga) {
-        Map<String, Object> request = new LinkedHashMap<>(saga.fields);
+    OutboxMessage(Saga saga, SenderKeys keys) {
+        Map<String, Object> request = keys.addKey(saga.fields);
         check(!List.of().equals(request.get("steps")), "steps: the saga would do nothing");
         sagaXid = (String) request.remove("xid");
         isIndependent = Boolean.TRUE.equals(request.remove("independent"));

@@ -10,6 +10,7 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
@@ -152,11 +153,13 @@ record OutboxTable(String owners, String namespace, String name, String resource
      * Returns the row's xid, or null if the connection does not lead to this table. A copy of the database has another
      * location. On PostgreSQL, a table that another cluster has taken refuses the row too.
      */
-    String insert(Connection connection, OutboxMessage message, Map<String, String> options, String parent, String branch)
-            throws SQLException {
+    String insert(Connection connection, OutboxMessage message, Map<String, String> trace, SenderKeys keys, String parent,
+            String branch) throws SQLException {
         boolean postgresql = GuardRows.isPostgresql(connection);
         boolean isSaga = message.sagaXid != null; // its row has no options, so the trace is in its headers
         String xid = isSaga ? message.sagaXid : drawXid();
+        Map<String, String> options = new HashMap<>(trace);
+        options.compute(SenderKeys.FIELD, (field, none) -> keys.findKey(xid, message.url));
         Object[] cells = {xid, message.url, message.orderingKey, message.json,
             isSaga ? writeObject(options) : message.headersJson, isSaga ? null : writeObject(options),
             writeObject(message.fields), parent, branch, message.bytes};

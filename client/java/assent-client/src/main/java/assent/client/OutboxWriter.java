@@ -88,7 +88,7 @@ public final class OutboxWriter {
 
         /** Runs the saga if and only if the connection's open transaction commits. Its row waits as a message does. */
         public void startSaga(Connection connection, Saga saga) throws SQLException {
-            write(connection, new OutboxMessage(saga));
+            write(connection, new OutboxMessage(saga, client.senderKeys));
         }
 
         private String write(Connection connection, OutboxMessage message) throws SQLException {
@@ -186,7 +186,7 @@ public final class OutboxWriter {
                 : TRACESTATE.matcher(state).matches() ? Map.of("traceparent", trace.get("traceparent"), "tracestate", state)
                 : Map.of("traceparent", trace.get("traceparent"));
         try {
-            return target.insert(connection, message, options, parent, branch);
+            return target.insert(connection, message, options, client.senderKeys, parent, branch);
         } catch (SQLException e) {
             table = null; // it may have been dropped
             if (NO_TABLE_STATES.contains(String.valueOf(e.getSQLState()))) {

@@ -29,6 +29,6 @@ public final class Saga {
 
     /** Submits the saga and waits up to {@code wait} for its end. A rollback is a state, not an exception. */
     public TransactionState submit(Duration wait) {
-        return client.postAndWait("/transaction/saga", fields, wait);
+        return client.postAndWait("/transaction/saga", client.senderKeys.addKey(fields), wait);
     }
 }

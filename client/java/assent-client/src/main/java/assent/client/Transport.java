@@ -4,8 +4,10 @@ import assent.client.Connections.Request;
 import assent.client.Connections.Response;
 import assent.client.Membership.NotYet;
 import assent.client.Membership.Target;
+import assent.client.RequestQueue.Attempt;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.net.SocketTimeoutException;
 import java.net.URI;
 import java.time.Duration;
@@ -15,13 +17,16 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
+import java.util.stream.IntStream;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLHandshakeException;
 
 /** Sends a request to the leader, and repeats it unchanged at other nodes until it is answered. */
 final class Transport {
+    private static final System.Logger LOG = System.getLogger("assent.client");
     /** Longer than a node holds a request during an election, or waits for a transaction for this client. */
     private static final long ATTEMPT_NS = TimeUnit.SECONDS.toNanos(6);
+    private static final long OUTAGE_ATTEMPT_NS = TimeUnit.SECONDS.toNanos(1);
     /** How long followers forward requests after the leader could not be reached directly. */
     private static final long FORWARD_NS = TimeUnit.SECONDS.toNanos(10);
     private static final long PAUSE_MS_MAX = 500;
@@ -35,10 +40,10 @@ final class Transport {
     private final Connections connections;
     private final Membership membership;
     private final Duration timeout;
+    /** Whether its requests give up while the cluster is down. */
+    private final boolean failsFast;
     private final Supplier<Map<String, String>> headers;
     private volatile Transport successor;
-    private volatile int current;
-    private volatile long forwardUntil = System.nanoTime();
 
     Transport(List<URI> nodes, SSLContext tls, Duration timeout, String identity, Supplier<Map<String, String>> headers) {
         this.connections = new Connections(tls);
@@ -46,22 +51,27 @@ final class Transport {
         this.location = new Location(membership);
         this.nodes = nodes;
         this.timeout = timeout;
+        this.failsFast = false;
         this.headers = headers;
     }
 
-    private Transport(Transport original, Membership membership, Duration timeout) {
+    private Transport(Transport original, Membership membership, Duration timeout, boolean failsFast) {
         this.connections = original.connections;
         this.membership = membership;
         this.location = original.location;
         this.nodes = membership.nodes;
         this.timeout = timeout;
         this.headers = original.headers;
-        this.current = membership == original.membership ? original.current : 0;
+        this.failsFast = failsFast;
     }
 
     Transport withTimeout(Duration other) {
-        Transport here = locate();
-        return new Transport(here, here.membership, other);
+        return new Transport(this, location.membership, other, false);
+    }
+
+    Transport failFast(long limitNanos) {
+        Duration limited = Duration.ofNanos(Math.clamp(limitNanos, 1, timeout.toNanos()));
+        return new Transport(this, location.membership, limited, true);
     }
 
     /** The transport to the cluster that has the namespace. */
@@ -69,7 +79,7 @@ final class Transport {
         Membership latest = location.membership;
         Transport found = latest == membership ? this : successor;
         if (found == null || found.membership != latest) {
-            found = new Transport(this, latest, timeout);
+            found = new Transport(this, latest, timeout, failsFast);
             successor = found;
         }
         return found;
@@ -95,7 +105,7 @@ final class Transport {
         }
         long deadline = System.nanoTime() + timeout.toNanos();
         if (membership.binding != null && membership.claimVerification()) {
-            int node = current;
+            int node = membership.current;
             membership.binding.confirmed.remove(node);
             try {
                 membership.selectNode(node, PROBE_MS);
@@ -105,9 +115,10 @@ final class Transport {
         }
         for (int attempt = 0; membership.binding == null; attempt++) {
             try {
-                membership.selectNode(current, limitProbe(attempt, deadline));
+                membership.selectNode(membership.current, limitProbe(attempt, deadline));
             } catch (NotYet e) {
-                if (System.nanoTime() - deadline >= 0 || !pause(Math.min(PAUSE_MS_MAX, 20L * (attempt + 1)))) {
+                IntStream.range(0, nodes.size()).forEach(membership.outage::recordFailure); // it has asked them all
+                if (System.nanoTime() - deadline >= 0 || isGivingUp() || !pause(Math.min(PAUSE_MS_MAX, 20L * (attempt + 1)))) {
                     throw e.failure;
                 }
             }
@@ -117,26 +128,107 @@ final class Transport {
 
     /** Returns the response's {@code data}. {@code body}, {@code key} and {@code xid} may be null. */
     JsonNode send(String method, String path, byte[] body, String key, boolean isCallersKey, String xid) {
-        return locate().send(new Work(method, path, body, key, isCallersKey, xid, System.nanoTime() + timeout.toNanos()), 0,
-                false);
+        return locate().send(describeWork(method, path, body, key, isCallersKey, xid), 0, false, null);
     }
 
-    private record Work(String method, String path, byte[] body, String key, boolean isCallersKey, String xid, long deadline) {
+    record Work(String method, String path, byte[] body, String key, boolean isCallersKey, String xid, long deadline) {
     }
 
-    /** A request leaves this cluster only if that refuses it. {@code mayHaveRun}: in one that the namespace has left. */
-    private JsonNode send(Work work, int moves, boolean mayHaveRun) {
+    Work describeWork(String method, String path, byte[] body, String key, boolean isCallersKey, String xid) {
+        return new Work(method, path, body, key, isCallersKey, xid, System.nanoTime() + timeout.toNanos());
+    }
+
+    /** One attempt of {@code count} requests. It leaves all that is unusual to their repetitions. */
+    Attempt attemptBatch(byte[] body, int count, long deadline) {
+        if (location.membership != membership) {
+            return locate().attemptBatch(body, count, deadline);
+        }
+        Target target = new Target(membership.binding, membership.current);
+        Binding binding = target.binding();
+        if (binding == null || binding.hasEarlier() || !binding.confirmed.contains(target.node())) {
+            return Attempt.NONE;
+        }
+        Request request = null;
+        try {
+            request = request(target, "POST", "/batch", body, null, deadline);
+            request.removeHeaders("traceparent");
+            request.removeHeaders("tracestate");
+            Response response = connections.exchange(request);
+            JsonNode answer = Json.read(response.body());
+            JsonNode responses = answer.path("data").path("responses");
+            if (!membership.isForeign(target, response) && responses.isArray() && responses.size() == count) {
+                return new Attempt(responses, binding);
+            } else if (response.status() == 307 || isOwnError(answer) && !mayHaveRun(response.status())) {
+                return Attempt.NONE;
+            }
+        } catch (IOException e) {
+            binding.confirmed.remove(target.node());
+            membership.outage.recordFailure(target.node());
+            passNode(target.node());
+        } catch (RuntimeException e) { // of the application's token or trace supplier, which the repetitions report
+            LOG.log(Level.DEBUG, "Cannot send a batch", e);
+        }
+        return new Attempt(null, request != null && request.sent ? binding : null);
+    }
+
+    /** Returns the {@code data} that a request has got in a batch, or sends it alone if that attempt calls for it. */
+    JsonNode resume(Work work, Attempt attempt) {
+        Binding ranIn = attempt.ranIn();
+        JsonNode response = attempt.response();
+        if (ranIn != null) {
+            ranIn.recordWork(work.xid, null);
+        }
+        if (response != null && response.has("data")) {
+            membership.outage.recordResponse();
+            return response.get("data");
+        } else if (response != null && isOwnError(response) && !mayHaveRun(response.path("status").asInt())) {
+            readFailure(ranIn, response.path("status").asInt(), response.path("error"), work.xid);
+            ranIn = null;
+        }
+        Transport here = locate();
+        boolean hasMoved = ranIn != null && here.membership != membership;
+        return here.send(work, 0, hasMoved, ranIn == null || hasMoved ? null : ranIn.cluster);
+    }
+
+    private static boolean isOwnError(JsonNode answer) {
+        return !answer.path("success").asBoolean(true) && answer.path("error").path("code").isTextual();
+    }
+
+    /** For an error of a node. */
+    private static boolean mayHaveRun(int status) {
+        return status == 500 || status == 502 || status == 504;
+    }
+
+    private boolean isGivingUp() {
+        return failsFast && membership.outage.isDown();
+    }
+
+    /**
+     * A request leaves this cluster only if that refuses it.
+     *
+     * @param mayHaveRun in a cluster that the namespace has left
+     * @param batchedIn where an attempt within a batch may have taken effect, or null
+     */
+    private JsonNode send(Work work, int moves, boolean mayHaveRun, Cluster batchedIn) {
         String key = work.key;
         String xid = work.xid;
         long deadline = work.deadline;
         boolean writes = !work.method.equals("GET");
-        Cluster ranIn = null; // where an attempt may have taken effect
+        Cluster ranIn = batchedIn; // where an attempt may have taken effect
         int rejections = 0;
+        int failures = 0;
+        int lastNode = 0;
         AssentException failure = null;
         for (int attempt = 0; attempt == 0 || System.nanoTime() - deadline < 0; attempt++) {
-            int node = current;
+            boolean isGivingUp = isGivingUp();
+            if (isGivingUp && failures >= nodes.size()) {
+                break;
+            }
+            // Concurrent requests move the current endpoint too, so one that has only a try at each keeps its own order.
+            int node = isGivingUp && failures > 0 ? (lastNode + 1) % nodes.size() : membership.current;
+            lastNode = node;
             boolean uncertain;
-            long pauseMs = attempt < nodes.size() ? 0 : 1 + ThreadLocalRandom.current()
+            long pauseMs = attempt < nodes.size() || isGivingUp ? 0 : 1 + ThreadLocalRandom.current()
                     .nextLong(Math.min(PAUSE_MS_MAX, 20L * (attempt + 1)));
             if (Thread.currentThread().isInterrupted()) {
                 failure = new AssentException("CLOSED", "the thread was interrupted", failure);
@@ -153,6 +245,8 @@ final class Transport {
                 if (failure == null || !isTimeout) { // the last probes have almost no time, so keep the better reason
                     failure = e.failure;
                 }
+                membership.outage.recordFailure(node);
+                failures++;
                 passNode(node);
                 pause(pauseMs);
                 continue;
@@ -162,7 +256,7 @@ final class Transport {
             }
             if (target.node() != node) {
                 node = target.node();
-                current = node;
+                membership.current = node;
             }
             Binding binding = target.binding();
             Request request;
@@ -187,6 +281,12 @@ final class Transport {
                     continue;
                 } else {
                     JsonNode answer = Json.read(response.body());
+                    boolean ours = isOwnError(answer);
+                    if (ours ? answer.path("error").path("code").asText().equals("NO_LEADER") : status >= 502) {
+                        membership.outage.recordFailure(node);
+                    } else {
+                        membership.outage.recordResponse();
+                    }
                     if (status / 100 == 2 && answer.has("data")) {
                         if (writes) {
                             binding.recordWork(xid != null ? xid : answer.get("data").path("xid").textValue(),
@@ -194,17 +294,17 @@ final class Transport {
                         }
                         return answer.get("data");
                     }
-                    boolean ours = !answer.path("success").asBoolean(true) && answer.path("error").path("code").isTextual();
-                    failure = ours ? readFailure(target, status, answer.path("error"), xid)
+                    failure = ours ? readFailure(binding, status, answer.path("error"), xid)
                             : new AssentException("PROTOCOL", "status " + status + " from " + nodes.get(node), null,
                                     status >= 502 && status <= 504);
-                    uncertain = !ours || status == 500 || status == 502 || status == 504; // a proxy may have forwarded it
+                    uncertain = !ours || mayHaveRun(status); // a proxy may have forwarded it
                     boolean temporary = status == 408 || status == 429 || status == 500 || status >= 502 && status <= 504;
                     again = temporary || status == 401 && ++rejections <= 1; // a token may just have expired
                     pauseMs = status == 429 ? 1000 : pauseMs;
                 }
             } catch (IOException e) { // TLS 1.3 reports a refused client certificate at the first read
                 binding.confirmed.remove(node);
+                membership.outage.recordFailure(node);
                 uncertain = request.sent && !(e instanceof SSLHandshakeException);
                 failure = new AssentException("UNREACHABLE", nodes.get(node) + ": " + e, e);
             }
@@ -224,13 +324,14 @@ final class Transport {
                     break;
                 }
                 if (!again) { // the target has the source's transactions and stored responses
-                    return locate().send(work, moves + 1, mayHaveRun || ranIn != null);
+                    return locate().send(work, moves + 1, mayHaveRun || ranIn != null, null);
                 }
                 failure = obstacle == null ? failure : explainStay(failure, obstacle);
             }
             if (!again) {
                 break;
             }
+            failures++;
             passNode(node);
             pause(pauseMs);
         }
@@ -250,7 +351,7 @@ final class Transport {
     private boolean followMove(Target target, long probeMs, long deadline) throws NotYet {
         JsonNode move;
         try {
-            move = send(new Work("GET", "/namespace/move", null, null, false, null, deadline), MOVES_MAX, false);
+            move = send(new Work("GET", "/namespace/move", null, null, false, null, deadline), MOVES_MAX, false, null);
         } catch (AssentException e) {
             throw new NotYet(e.code(), "cannot ask for the new endpoints: " + e.getMessage(), e);
         }
@@ -278,13 +379,13 @@ final class Transport {
     }
 
     /** Throws a refusal from the log, which would have returned an earlier attempt's result. */
-    private AssentException readFailure(Target target, int status, JsonNode error, String xid) {
+    private AssentException readFailure(Binding binding, int status, JsonNode error, String xid) {
         AssentException failure = new AssentException(error.get("code").asText(), error.path("message").asText(), null,
                 error.path("retryable").asBoolean());
         if (failure.code().equals("UPGRADE_PENDING")) {
             failure = AssentException.refuseOldNodes(error.path("message").asText());
         } else if (failure.code().equals("TXN_NOT_FOUND")) {
-            target.binding().checkAbsence(xid);
+            binding.checkAbsence(xid);
         }
         if ((status == 404 || status == 409) && !failure.code().equals("NO_ROUTE")) {
             throw failure;
@@ -299,15 +400,19 @@ final class Transport {
     }
 
     /** Half of the remaining time at most, so that the request itself still fits. */
-    private static long limitProbe(int attempt, long deadline) {
-        long limitNs = Math.min(ATTEMPT_NS, (deadline - System.nanoTime()) / 2);
+    private long limitProbe(int attempt, long deadline) {
+        long limitNs = Math.min(limitAttempt(), (deadline - System.nanoTime()) / 2);
         return Math.max(1, Math.min(PROBE_MS * (attempt + 1), TimeUnit.NANOSECONDS.toMillis(limitNs)));
     }
 
+    private long limitAttempt() {
+        return isGivingUp() ? OUTAGE_ATTEMPT_NS : ATTEMPT_NS;
+    }
+
     private void passNode(int node) {
-        forwardUntil = System.nanoTime() + FORWARD_NS;
-        if (current == node) {
-            current = (node + 1) % nodes.size();
+        membership.forwardUntil = System.nanoTime() + FORWARD_NS;
+        if (membership.current == node) {
+            membership.current = (node + 1) % nodes.size();
         }
     }
 
@@ -327,14 +432,14 @@ final class Transport {
         Cluster cluster = target.binding().cluster;
         long now = System.nanoTime();
         Request request = new Request(node, method, URI.create(node.getRawPath() + "/api/v1" + path), body,
-                Math.max(1, Math.min(ATTEMPT_NS, deadline - now) / 1_000_000));
+                Math.max(1, Math.min(limitAttempt(), deadline - now) / 1_000_000));
         headers.get().forEach(request::putHeader);
         request.putHeader(Cluster.IDENTITY_HEADER, cluster.identity());
         request.putHeader(Cluster.GENERATION_HEADER, cluster.generation());
         if (key != null) {
             request.putHeader("Idempotency-Key", key);
         }
-        if (nodes.size() > 1 && now - forwardUntil >= 0) {
+        if (nodes.size() > 1 && now - membership.forwardUntil >= 0) {
             request.putHeader("X-Assent-Forward", "never");
         }
         return request;
@@ -344,11 +449,11 @@ final class Transport {
     private void followRedirect(Binding binding, String location, int attempt) {
         for (int i = 0; i < nodes.size() && attempt < nodes.size(); i++) {
             if (location.startsWith(nodes.get(i) + "/") && isMember(binding, i)) {
-                current = i;
+                membership.current = i;
                 return;
             }
         }
-        forwardUntil = System.nanoTime() + FORWARD_NS;
+        membership.forwardUntil = System.nanoTime() + FORWARD_NS;
         pause(attempt < nodes.size() ? 0 : 50);
     }
 

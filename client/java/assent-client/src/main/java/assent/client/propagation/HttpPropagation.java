@@ -4,9 +4,11 @@ import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.TransactionState;
 import assent.client.internal.global.BaseTransaction;
+import assent.client.internal.global.CallerQuery;
 import assent.client.internal.global.Children;
 import assent.client.internal.global.ClusterTransaction;
 import assent.client.internal.global.Engine;
+import assent.client.internal.global.FailedStep;
 import assent.client.internal.global.Invitation;
 import assent.client.internal.global.Nesting;
 import assent.client.internal.global.Registrar;
@@ -24,6 +26,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.TimeoutException;
 import java.util.function.UnaryOperator;
@@ -50,6 +53,13 @@ public class HttpPropagation {
     public static final String DECIDED_BY_HEADER = "Assent-Decided-By";
     public static final String BEGIN_HEADER = "Assent-Begin";
     public static final String BEGUN_HEADER = "Assent-Begun";
+    public static final String QUERY_HEADER = "Assent-Query";
+    public static final String ANNOUNCED_HEADER = "Assent-Announced";
+    public static final String CONFIRMS_HEADER = "Assent-Confirms";
+    public static final String FAILED_STEP_HEADER = "Assent-Failed-Step";
+    /** The response headers that report on one request, and so are wrong in the response to another. */
+    public static final List<String> REPORT_HEADERS =
+            List.of(VOTE_HEADER, BEGUN_HEADER, RAN_STEP_HEADER, ANNOUNCED_HEADER, CONFIRMS_HEADER, FAILED_STEP_HEADER);
     private static final String FAILED_TRANSACTION = "25P02";
     private static final int UNAUTHORIZED = 401;
     private static final int NOT_FOUND = 404;
@@ -82,7 +92,7 @@ public class HttpPropagation {
 
     /** Not part of the API. Whether a request with this method changes no data. */
     public static boolean isSafe(String method) {
-        return method.equals("GET") || method.equals("HEAD") || method.equals("OPTIONS");
+        return method.equals("GET") || method.equals("HEAD") || method.equals("OPTIONS") || method.equals("TRACE");
     }
 
     /** Not part of the API. */
@@ -147,9 +157,17 @@ public class HttpPropagation {
 
     /** The same with the value of {@link #BEGIN_HEADER}, or null. */
     public Joined join(String header, String cluster, String labels, String method, List<String> targets) throws JoinException {
+        return join(header, cluster, labels, null, method, targets);
+    }
+
+    /** The same with the value of {@link #QUERY_HEADER}, or null. It saves the caller a request to the cluster. */
+    public Joined join(String header, String cluster, String labels, String query, String method, List<String> targets)
+            throws JoinException {
         Invitation invitation;
+        CallerQuery announced;
         try {
             invitation = Invitation.verify(header, keys, method, targets);
+            announced = query == null ? null : CallerQuery.verify(query, keys, invitation.parent());
         } catch (AssentException e) {
             throw new JoinException(e.code().equals("INVALID") ? 400 : 403, "cannot join the transaction: " + e.getMessage(),
                     null);
@@ -157,6 +175,7 @@ public class HttpPropagation {
         Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), engine.defaultTimeout().toMillis()));
         try {
             Nesting nesting = new Nesting(engine.client(), invitation, engine.defersRequests(), labels);
+            nesting.registrar.announce(announced);
             String known = engine.client().knownClusterIdentity();
             boolean mayDoWithoutCluster = nesting.defers && Xids.isOnDemand(invitation.parent());
             if (!mayDoWithoutCluster || known != null && !known.equals(cluster)) {
@@ -261,6 +280,9 @@ public class HttpPropagation {
             headers.compute(WRITTEN_TABLES_HEADER, (name, none) -> writtenTables);
             headers.compute(DECIDED_BY_HEADER, (name, none) -> transaction.isDecidedByCaller() ? "caller" : null);
             headers.compute(BEGIN_HEADER, (name, none) -> onDemand == null ? null : onDemand.formatLabels());
+            if (onDemand != null && onDemand.query() != null) {
+                headers.compute(QUERY_HEADER, (name, none) -> onDemand.query().formatHeader(onDemand.xid()));
+            }
             return headers;
         }
 
@@ -300,13 +322,32 @@ public class HttpPropagation {
             return hasWork;
         }
 
-        /** Throws {@link OutcomeUnknownException} if the service may have committed work by itself. */
-        public void end(int status, UnaryOperator<String> responseHeaders) {
+        /**
+         * Throws {@link OutcomeUnknownException} if the service may have committed work by itself.
+         *
+         * @param headers returns a header of the response, with all its values separated by commas; or null
+         */
+        public void end(int status, UnaryOperator<String> headers) {
             boolean successful = status / 100 == 2;
-            String vote = responseHeaders.apply(VOTE_HEADER);
-            String begun = responseHeaders.apply(BEGUN_HEADER);
-            if ((successful || status >= 302 && status <= 304) && (xid + "=commit").equals(vote)) {
-                acceptVote(responseHeaders);
+            Report report = new Report(status, headers);
+            String vote = report.vote();
+            String begun = report.begun();
+            transaction.children().recordFailedStep(report.failedStep());
+            String contradiction = onDemand == null ? null : report.findContradiction(xid, onDemand.query());
+            if (contradiction != null) {
+                AssentException refusal = new AssentException("CONFLICT", name + " has responded with " + status + ", and with "
+                        + contradiction + ": check the proxies and caches on its way", null);
+                transaction.markForRollback(refusal);
+                if (successful) {
+                    throw refusal;
+                }
+                return;
+            }
+            if (onDemand != null && (!isSafe(request.method()) || !Registrar.NOT_BEGUN.equals(begun))) {
+                onDemand.recordCountingRequest(report.announced(), report.hasConfirms());
+            }
+            if (report.permitsCommit(xid)) {
+                acceptVote(headers, report);
                 return;
             }
             boolean isIdle = onDemand != null && Registrar.NOT_BEGUN.equals(begun) && !(xid + "=heuristic").equals(vote);
@@ -314,19 +355,19 @@ public class HttpPropagation {
                 onDemand.recordIdleRequest(xid);
             }
             if (isIdle && !isRedirect(status)) { // a client does not report a redirect as an error
-                transaction.children().recordVote(header);
+                recordVote(begun, false);
                 return;
             }
             if (status == NOT_FOUND && (xid + "=empty").equals(vote) && lacksVote(begun)) {
                 recordVote(begun, false);
                 return;
             }
-            String refusal = responseHeaders.apply(REFUSAL_HEADER);
+            String refusal = headers.apply(REFUSAL_HEADER);
             String failure = name + " has responded with " + status + (refusal == null ? "" : ": " + refusal)
                     + (successful ? ", but has not joined the transaction: enable joining in that service, let proxies "
                             + "pass its Assent headers, and do not let the client follow a redirect by itself" : "")
                     + (successful && onDemand != null ? ". A mock in a test must respond with Assent-Begun: false" : "");
-            URI next = vote == null && refusal == null ? findRepetition(status, responseHeaders.apply("Location")) : null;
+            URI next = vote == null && refusal == null ? findRepetition(status, headers.apply("Location")) : null;
             if (next != null && (isIdle || claimXid() && lacksVote(begun))) {
                 recordVote(isIdle ? begun : null, false);
                 transaction.children().expectRepetition(header,
@@ -341,12 +382,12 @@ public class HttpPropagation {
             }
         }
 
-        private void acceptVote(UnaryOperator<String> responseHeaders) {
+        private void acceptVote(UnaryOperator<String> responseHeaders, Report report) {
             Set<String> writes = TableChecksums.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
-            boolean hasRunStep = responseHeaders.apply(RAN_STEP_HEADER) != null;
+            boolean hasRunStep = report.hasRunStep();
             hasWork = !writes.isEmpty() || hasRunStep;
             transaction.recordRemoteWrites(writes);
-            boolean mayHaveWork = recordVote(responseHeaders.apply(BEGUN_HEADER), hasRunStep);
+            boolean mayHaveWork = recordVote(report.begun(), hasRunStep);
             if (hasRunStep) {
                 transaction.children().recordRemoteStep();
                 enclosing.markCall(true);
@@ -363,6 +404,9 @@ public class HttpPropagation {
         private boolean recordVote(String begun, boolean hasRunStep) {
             boolean mayHaveWork = onDemand == null || onDemand.recordVote(xid, begun, hasRunStep);
             transaction.children().recordVote(header);
+            if (!isSafe(request.method())) {
+                transaction.noteUnsafeRequest();
+            }
             return mayHaveWork;
         }
 
@@ -423,6 +467,50 @@ public class HttpPropagation {
             if ("caller".equals(value)) {
                 transaction.markDecidedByCaller();
             }
+        }
+
+        /**
+         * Call it after the handler, with the {@link #REPORT_HEADERS} that this has set, and do not send those. A gateway may
+         * have forwarded the request with its header, and copied the response of a service that has run steps.
+         */
+        public void readCopiedHeaders(int status, UnaryOperator<String> headers) {
+            Nesting nesting = transaction.cluster().nesting();
+            Registrar registrar = nesting.registrar;
+            String id = nesting.invitation.xid();
+            Report report = new Report(status, headers);
+            if (!report.concerns(id, registrar.query())) {
+                return;
+            }
+            boolean isIdle = Registrar.NOT_BEGUN.equals(report.begun());
+            transaction.children().recordFailedStep(report.failedStep());
+            registrar.recordCountingRequest(report.announced(), report.hasConfirms());
+            if ((id + "=heuristic").equals(report.vote())) {
+                recordEscape("a service to which the request was forwarded may have committed work by itself");
+            } else if (report.findContradiction(id, registrar.query()) != null || !isIdle && !report.permitsCommit(id)) {
+                registrar.recordHiddenWork();
+                transaction.markForRollback(new AssentException("CONFLICT", "the forwarded request has failed", null));
+            } else if (!isIdle) {
+                nesting.recordForwardedStep();
+                registrar.recordVote(id, report.begun(), report.hasRunStep());
+                if (report.hasRunStep()) {
+                    transaction.children().recordRemoteStep();
+                }
+            }
+        }
+
+        /** After the vote or rollback: the {@link #REPORT_HEADERS} of the response. */
+        public Map<String, String> reportHeaders() {
+            Nesting nesting = transaction.cluster().nesting();
+            FailedStep failed = transaction.children().failedStep();
+            Map<String, String> headers = new HashMap<>();
+            headers.put(VOTE_HEADER, voteHeader());
+            headers.put(BEGUN_HEADER, begunHeader());
+            headers.put(RAN_STEP_HEADER, hasRunStep() ? "true" : null);
+            headers.put(ANNOUNCED_HEADER, nesting.formatAnnounced());
+            headers.put(CONFIRMS_HEADER, "commit".equals(vote) && nesting.registrar.hasConfirms() ? "true" : null);
+            headers.put(FAILED_STEP_HEADER, failed == null ? null : failed.formatHeader());
+            headers.values().removeIf(Objects::isNull);
+            return headers;
         }
 
         /** After the vote: the value of the response's {@link #WRITTEN_TABLES_HEADER}, or null if it has none. */

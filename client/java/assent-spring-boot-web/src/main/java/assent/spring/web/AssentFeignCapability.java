@@ -116,6 +116,7 @@ public final class AssentFeignCapability implements Capability {
 
     private static String find(Map<String, Collection<String>> headers, String name) {
         return headers.entrySet().stream().filter(header -> name.equalsIgnoreCase(header.getKey()))
-                .flatMap(header -> header.getValue().stream()).findFirst().orElse(null);
+                .flatMap(header -> header.getValue().stream()).distinct().reduce((first, second) -> first + "," + second)
+                .orElse(null);
     }
 }

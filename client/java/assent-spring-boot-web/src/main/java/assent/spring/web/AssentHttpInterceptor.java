@@ -7,6 +7,8 @@ import java.io.InputStream;
 import java.net.URI;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
+import java.util.TreeMap;
 import org.springframework.http.HttpRequest;
 import org.springframework.http.client.ClientHttpRequestExecution;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
@@ -34,8 +36,10 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         call.headers().forEach(request.getHeaders()::set);
         ClientHttpResponse response = null;
         try {
-            response = execution.execute(request, body);
-            call.end(response.getStatusCode().value(), response.getHeaders()::getFirst);
+            response = OriginBoundExecution.replace(execution, request, this).execute(request, body);
+            Map<String, String> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
+            response.getHeaders().forEach((name, values) -> headers.put(name, String.join(",", values)));
+            call.end(response.getStatusCode().value(), headers::get);
             return call.hasWork() ? watchBody(call, response) : response;
         } catch (IOException | RuntimeException e) {
             call.fail(e);

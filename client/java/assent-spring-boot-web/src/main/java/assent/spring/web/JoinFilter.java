@@ -44,6 +44,12 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         return HIGHEST_PRECEDENCE + 10;
     }
 
+    /** A request is joined once, also if it passes two such filters. */
+    @Override
+    protected String getAlreadyFilteredAttributeName() {
+        return JoinFilter.class.getName() + ALREADY_FILTERED_SUFFIX;
+    }
+
     @Override
     protected boolean shouldNotFilter(HttpServletRequest request) {
         return request.getHeader(HttpPropagation.TRANSACTION_HEADER) == null && !required.matches(request)
@@ -78,7 +84,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
                 throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
             }
             joined = propagation.join(header, request.getHeader(HttpPropagation.CLUSTER_HEADER),
-                    request.getHeader(HttpPropagation.BEGIN_HEADER), request.getMethod(), listTargets(request));
+                    request.getHeader(HttpPropagation.BEGIN_HEADER), request.getHeader(HttpPropagation.QUERY_HEADER),
+                    request.getMethod(), listTargets(request));
             joined.noteWrittenTables(request.getHeader(HttpPropagation.WRITTEN_TABLES_HEADER));
             joined.noteDecidedBy(request.getHeader(HttpPropagation.DECIDED_BY_HEADER));
             JoinedResponse buffer = new JoinedResponse(request, response, joined);
@@ -135,20 +142,14 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     }
 
     private static void setVote(HttpPropagation.Joined joined, HttpServletResponse response) {
-        if (joined != null && joined.voteHeader() != null) {
-            response.setHeader(HttpPropagation.VOTE_HEADER, joined.voteHeader());
-        }
-        if (joined != null && joined.begunHeader() != null) {
-            response.setHeader(HttpPropagation.BEGUN_HEADER, joined.begunHeader());
+        if (joined != null) {
+            joined.reportHeaders().forEach(response::setHeader);
         }
         if (joined != null && joined.explainFailure() != null && !response.containsHeader(HttpPropagation.REFUSAL_HEADER)) {
             response.setHeader(HttpPropagation.REFUSAL_HEADER, formatHeader(joined.explainFailure()));
         }
         if (joined != null && joined.writtenTables() != null) {
             response.setHeader(HttpPropagation.WRITTEN_TABLES_HEADER, joined.writtenTables());
-        }
-        if (joined != null && joined.hasRunStep()) {
-            response.setHeader(HttpPropagation.RAN_STEP_HEADER, "true");
         }
         if (joined != null && joined.outsideWrite() != null) {
             response.setHeader(HttpPropagation.OUTSIDE_WRITE_HEADER, formatHeader(joined.outsideWrite()));

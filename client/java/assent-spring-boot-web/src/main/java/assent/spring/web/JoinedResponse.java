@@ -6,7 +6,9 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.net.URI;
+import java.util.Map;
 import java.util.Objects;
+import java.util.TreeMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -20,6 +22,8 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
 
     private final HttpServletRequest request;
     private final HttpPropagation.Joined joined;
+    /** The headers about a transaction that the handler has copied from another response. They are not sent. */
+    private final Map<String, String> copied = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
     /** Those of {@code sendError()}, or 0 and null. */
     private int errorStatus;
     private String errorMessage;
@@ -33,6 +37,28 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     /** A 302 may as well lead to an error page. */
     static boolean isSuccess(int status) {
         return status / 100 == 2 || status == SC_SEE_OTHER || status == SC_NOT_MODIFIED;
+    }
+
+    private static boolean isReport(String header) {
+        return HttpPropagation.REPORT_HEADERS.stream().anyMatch(name -> name.equalsIgnoreCase(header));
+    }
+
+    @Override
+    public void setHeader(String name, String value) {
+        if (isReport(name)) {
+            copied.put(name, value);
+        } else {
+            super.setHeader(name, value);
+        }
+    }
+
+    @Override
+    public void addHeader(String name, String value) {
+        if (!isReport(name)) {
+            super.addHeader(name, value);
+        } else if (value != null) {
+            copied.merge(name, value, (first, second) -> first + "," + second);
+        }
     }
 
     /** The container would send it before the vote. */
@@ -96,6 +122,9 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     /** Call it after the handler. It votes if the work is to commit, and lets a client go on where that is safe. */
     void conclude(JoinedSynchronizations synchronizations) throws JoinException {
         int status = getStatus();
+        if (!copied.isEmpty()) {
+            joined.readCopiedHeaders(status, copied::get);
+        }
         if (status / 100 == 2 || status == SC_NOT_MODIFIED) {
             vote(synchronizations);
         } else if (status == SC_UNAUTHORIZED) {

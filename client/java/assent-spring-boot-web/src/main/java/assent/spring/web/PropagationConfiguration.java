@@ -27,7 +27,8 @@ public class PropagationConfiguration {
             @DefaultValue List<String> required) {
     }
 
-    private static Propagation bind(Environment environment) {
+    /** Not part of the API. */
+    public static Propagation bind(Environment environment) {
         return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class);
     }
 

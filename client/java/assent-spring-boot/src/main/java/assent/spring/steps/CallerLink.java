@@ -2,6 +2,8 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.StepRow;
+import assent.client.internal.Synchronizations;
 import assent.client.internal.global.BaseTransaction;
 import assent.client.internal.global.Engine;
 import assent.spring.internal.BootClasses;
@@ -14,10 +16,12 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionSystemException;
@@ -41,11 +45,19 @@ final class CallerLink implements TransactionSynchronization {
     private ObjectNode payload;
     /** Null unless it is a caller that has needed one. */
     private CallerRow row;
+    /** The savepoints that follow that row, and so keep it. */
+    private final Set<Object> laterSavepoints = Collections.newSetFromMap(new IdentityHashMap<>(1));
+    /** Null unless it is the transaction of a step or callback. */
+    private StepRow stepRow;
     private Connection connection;
     private List<Runnable> checks;
     /** The number of calls at each savepoint, and with the key {@code this} before the first call. */
     private Map<Object, Integer> callCounts;
-    private boolean isDelegated;
+    /** Whether it has written its row, and nothing keeps that from committing. */
+    private boolean mayCommit;
+    /** Whether a synchronization follows the application's, which is to run {@link #pendingEnd}. */
+    private boolean hasLastHook;
+    private Runnable pendingEnd;
     /** What its manager reports instead of its own result. Spring would only log it in a synchronization. */
     private RuntimeException report;
 
@@ -79,7 +91,8 @@ final class CallerLink implements TransactionSynchronization {
     /** Prepares for a step or a request. Returns false if a lookup is to do without the transaction. */
     boolean admitCall(boolean isLookup) {
         boolean isJoined = decision == null && engine.isActive();
-        if (phase == Phase.COMMITTING && !isJoined && !reopen()) {
+        boolean isLate = phase == Phase.COMMITTING; // it may have to do without a row
+        if (isLate && !isJoined && !reopen()) {
             if (!isLookup) {
                 throw new AssentException("UNSUPPORTED", "a step or request cannot join a transaction during its commit", null);
             }
@@ -90,7 +103,14 @@ final class CallerLink implements TransactionSynchronization {
         } else if (phase == Phase.OPEN && global == null) {
             payload = engine.rows().describeCaller();
             begin();
-            decision.transaction.setCallListener(this::openRow);
+            decision.transaction.setListeners(this::openRow, () -> {
+                if (!lacksCluster()) {
+                    openRow();
+                }
+            });
+            if (!isLate && !status.isReadOnly()) {
+                engine.rows().announce(decision, listener.source(), connection, payload);
+            }
         }
         return true;
     }
@@ -125,8 +145,12 @@ final class CallerLink implements TransactionSynchronization {
     /** Precedes the application's first statement after a step, so that the row is lost with the work that has called it. */
     private void openRow() {
         if (row == null && !status.isReadOnly()) {
-            row = engine.rows().openRow(global.toString(), listener.source(), connection, payload);
+            row = engine.rows().openRow(decision, listener.source(), connection, payload);
         }
+    }
+
+    private boolean lacksCluster() {
+        return engine.rows().runner().reachability.lacksCluster();
     }
 
     /** Gives it a global transaction of its own, without a request. */
@@ -146,6 +170,10 @@ final class CallerLink implements TransactionSynchronization {
         checks.add(check);
     }
 
+    void setStepRow(StepRow given) {
+        stepRow = given;
+    }
+
     /** Follows the synchronizations, and precedes the manager's commit. */
     void prepareCommit() {
         if (decision != null && !global.isDoomed()) {
@@ -153,6 +181,13 @@ final class CallerLink implements TransactionSynchronization {
             checks.forEach(Runnable::run);
         }
         decide();
+        if (stepRow != null) {
+            try {
+                stepRow.finish(listener.isLast());
+            } catch (SQLException e) {
+                throw StepScope.translate(e);
+            }
+        }
     }
 
     private void decide() {
@@ -163,15 +198,23 @@ final class CallerLink implements TransactionSynchronization {
             global.markForRollback(new AssentException("CONFLICT", "a method has failed during the commit", null));
         }
         decision.transaction.approve();
-        if (global.cluster().isKnown() && status.isReadOnly()) { // it cannot write a row, and has nothing else to commit
-            commitAtCluster();
-        } else if (global.cluster().isKnown()) {
-            openRow();
-            engine.rows().delegate(decision, row, payload);
-            isDelegated = true;
-        } else if (row != null) { // it must not stay unfinished
-            row.finish();
+        if (row == null && !global.cluster().isKnown() && (!decision.needsRow() || lacksCluster())) {
+            return;
+        } else if (status.isReadOnly()) { // it cannot write a row, and has nothing else to commit
+            if (global.cluster().isKnown()) {
+                commitAtCluster();
+            } else {
+                decision.requireAbsence();
+            }
+            return;
         }
+        openRow();
+        row.finish(); // it precedes the delegation, so a query waits for its lock
+        if (decision.needsRow() && decision.needsDelegation()) {
+            decision.delegate(engine.rows().describeQuery(decision, payload));
+            engine.rows().runner().reachability.noteResponse();
+        }
+        mayCommit = true;
     }
 
     private void commitAtCluster() {
@@ -199,7 +242,7 @@ final class CallerLink implements TransactionSynchronization {
         }
     }
 
-    /** The application's listeners find the outcome complete. */
+    /** The application's listeners find a commit complete. */
     @Override
     public int getOrder() {
         return HIGHEST_PRECEDENCE;
@@ -210,6 +253,9 @@ final class CallerLink implements TransactionSynchronization {
         if (global != null) {
             callCounts.put(savepoint, global.countCalls());
         }
+        if (row != null) {
+            laterSavepoints.add(savepoint);
+        }
     }
 
     @Override
@@ -217,6 +263,8 @@ final class CallerLink implements TransactionSynchronization {
         if (global != null && global.countCalls() != callCounts.getOrDefault(savepoint, callCounts.get(this))) {
             global.markForRollback(new AssentException("CONFLICT", "a local transaction was rolled back to a point before a "
                     + "step or request, which that does not undo", null));
+        } else if (row != null && global.countCalls() == 0 && !laterSavepoints.contains(savepoint)) {
+            row = null; // it has gone with a request that has shown no work
         }
     }
 
@@ -227,8 +275,20 @@ final class CallerLink implements TransactionSynchronization {
         phase = Phase.ENDED;
         if (decision != null && wasUndecided) {
             commitAtCluster();
-        } else if (decision != null && !end(!isDelegated || listener.isLast() ? Proof.COMMITTED : row.findProof())) {
-            throw new UnexpectedRollbackException("transaction " + global + " was rolled back instead of committed");
+        } else if (decision != null) {
+            LocalDecision ending = takeDecision();
+            if (!end(ending, !mayCommit || listener.isLast() ? Proof.COMMITTED : row.findProof())) {
+                throw new UnexpectedRollbackException("transaction " + global + " was rolled back instead of committed");
+            }
+        }
+    }
+
+    /** The application's synchronizations may need the connection's session, so the report of a rollback follows them. */
+    @Override
+    public void beforeCompletion() {
+        if (decision != null && payload != null && global.cluster().mayHaveBegun()) {
+            hasLastHook = true;
+            Synchronizations.runAfterCompletion(LOWEST_PRECEDENCE, outcome -> runPendingEnd());
         }
     }
 
@@ -242,13 +302,40 @@ final class CallerLink implements TransactionSynchronization {
             savepointRollback(this);
             return;
         }
+        LocalDecision ending = takeDecision();
+        boolean isConnected = rollBackConnection();
+        Proof proof = !mayCommit ? Proof.ROLLED_BACK : isConnected ? row.findProof() : Proof.NONE;
+        boolean hasEscaped = !mayCommit && isConnected && row != null && global.cluster().mayHaveBegun() && row.findEarlyCommit();
+        pendingEnd = () -> endAfterFailure(ending, proof, hasEscaped);
+        if (!hasLastHook) {
+            runPendingEnd();
+        }
+    }
+
+    private void runPendingEnd() {
         try {
-            if (end(rollBackConnection() && isDelegated ? row.findProof() : Proof.NONE)) {
-                throw new OutcomeUnknownException("the local commit has reported an error, but a query has found it "
-                        + "committed, and so the steps stand", global.toString(), null, null);
+            if (pendingEnd != null) {
+                pendingEnd.run();
             }
         } catch (RuntimeException e) {
             report = e;
+        }
+    }
+
+    private void endAfterFailure(LocalDecision ending, Proof proof, boolean hasEscaped) {
+        if (payload != null && (global.cluster().mayHaveBegun() || proof == Proof.NONE)) {
+            ConnectionRelease.release(status, listener.source(), connection);
+        }
+        if (hasEscaped) {
+            global.children().recordEscape("the application has committed its local transaction by itself");
+        }
+        try {
+            if (end(ending, proof)) {
+                throw new OutcomeUnknownException("the local commit has reported an error, but a query has found it "
+                        + "committed, and so the steps stand", global.toString(), null, null);
+            }
+        } catch (TransactionSystemException e) {
+            throw hasEscaped ? new OutcomeUnknownException(e.getMessage(), global.toString(), null, e) : e;
         }
     }
 
@@ -265,11 +352,22 @@ final class CallerLink implements TransactionSynchronization {
         }
     }
 
-    private boolean end(Proof proof) {
-        LocalDecision ending = decision;
+    private LocalDecision takeDecision() {
+        LocalDecision taken = decision;
         decision = null;
+        return taken;
+    }
+
+    /** Returns whether the local transaction has committed, and throws if nothing shows that. */
+    private boolean end(LocalDecision ending, Proof given) {
+        Proof proof = given == Proof.NONE ? engine.rows().runQuery(ending, payload) : given;
         try {
-            return ending.end(proof);
+            switch (proof) {
+                case COMMITTED -> ending.reportCommit();
+                case ROLLED_BACK -> ending.reportRollback();
+                default -> throw ending.reportDoubt();
+            }
+            return proof == Proof.COMMITTED;
         } catch (Engine.EndFailure e) {
             throw new TransactionSystemException(e.getCause().getMessage(), e.getCause());
         }

@@ -3,18 +3,18 @@ package assent.spring.steps;
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Queries;
-import assent.client.internal.global.StepTransactions;
 import assent.spring.steps.LocalDecision.Proof;
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 
 /**
- * The guard row by which a caller's local commit decides its transaction. Nobody else knows its branch before the delegation.
+ * The guard row by which a caller's local commit decides its transaction.
  *
  * <p>It must not commit in another transaction than the first step's, as after a deadlock in MariaDB or the application's own
- * rollback. PostgreSQL compares their ids. Elsewhere the row is inserted with that step, and finished before the commit. A
- * savepoint would not do, because the release of an earlier one removes it.
+ * rollback. PostgreSQL compares their ids. Elsewhere that step inserts a marker, which gets the row's key before the commit, so
+ * that the cluster's query does not wait for it. A savepoint would not do, because the release of an earlier one removes it.
  *
  * @param table where the cluster's query looks for it, whatever schema the application has chosen since. It is
  *     unqualified only behind a router
@@ -24,15 +24,16 @@ record CallerRow(Connection connection, String table, String xid, String branch,
     private static final String KEY = " where xid = ? and branch = ?";
     private static final String COLUMNS = " (xid, branch, state, token) ";
     private static final String LOCAL_ID = "pg_catalog.txid_current()::text";
+    private static final String MARKER = "!open";
+    private static final String INTEGRITY_VIOLATION = "23";
 
-    static CallerRow open(Connection connection, String table, String xid) throws SQLException {
-        String branch = StepTransactions.makeBranch("caller-");
+    static CallerRow open(Connection connection, String table, String xid, String branch) throws SQLException {
         if (connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
             List<String> id = OwnSql.OTHER.run(() -> Queries.findRow(connection, "select " + LOCAL_ID));
             return new CallerRow(connection, table, xid, branch, id.get(0));
         }
         String insert = "insert into " + table + COLUMNS + "values (?, ?, -1, 0)";
-        OwnSql.OTHER.run(() -> Queries.change(connection, insert, xid, branch));
+        OwnSql.OTHER.run(() -> Queries.change(connection, insert, xid, branch + MARKER));
         return new CallerRow(connection, table, xid, branch, null);
     }
 
@@ -44,16 +45,38 @@ record CallerRow(Connection connection, String table, String xid, String branch,
                         + "local work that called its first step, as after a deadlock. Let that exception pass", null);
             }
         } catch (SQLException e) {
-            throw StepScope.translate(e);
+            throw !String.valueOf(e.getSQLState()).startsWith(INTEGRITY_VIOLATION) ? StepScope.translate(e)
+                    : new AssentException("TXN_DECIDED", "transaction " + xid + " rolls back, because the cluster has ended it, "
+                            + "at its timeout or on request", e);
         }
     }
 
     private boolean writeState() throws SQLException {
         if (localId == null) {
-            return Queries.change(connection, "update " + table + " set state = 1" + KEY + " and state = -1", xid, branch) == 1;
+            return Queries.change(connection, "update " + table + " set branch = ?, state = 1, update_time = now(6)" + KEY,
+                    branch, xid, branch + MARKER) == 1;
         }
         return Queries.findRow(connection, "insert into " + table + COLUMNS + "select ?, ?, 1, 0 where " + LOCAL_ID
                 + " = ? returning " + Queries.DURABLE, xid, branch, localId) != null;
+    }
+
+    /** After a rollback: whether the application had committed the local transaction of the first step by itself. */
+    boolean findEarlyCommit() {
+        try {
+            boolean wasAutomatic = connection.getAutoCommit();
+            connection.setAutoCommit(true);
+            try {
+                return OwnSql.OTHER.run(() -> localId == null
+                        ? Queries.findRow(connection, "select 1 from " + table + KEY, xid, branch + MARKER)
+                        : Queries.findRow(connection, "select 1 where pg_catalog.txid_status(cast(? as bigint)) = 'committed'",
+                                localId)) != null;
+            } finally {
+                connection.setAutoCommit(wasAutomatic);
+            }
+        } catch (SQLException e) {
+            StepRunner.LOG.log(Level.DEBUG, "Cannot examine the local transaction of " + xid, e);
+            return false;
+        }
     }
 
     /** After the end of its transaction. MariaDB's driver may have replaced the session, so it waits for the row's lock. */

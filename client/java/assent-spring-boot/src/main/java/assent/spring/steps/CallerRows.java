@@ -3,19 +3,28 @@ package assent.spring.steps;
 import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.Queries;
+import assent.client.internal.global.CallerQuery;
 import assent.spring.internal.pools.SparePools;
+import assent.spring.steps.LocalDecision.Proof;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.util.Assert;
 
 /** Finds the table for each {@link CallerRow}, and answers the cluster's query for that row. */
 record CallerRows(StepRunner runner) {
+    private static final int STILL_RUNNING = 425;
+    private static final int QUERY_ATTEMPTS = 5;
+    private static final long QUERY_SECONDS = 10;
+
     /** The thread's state that the query needs to reach the same database. */
     ObjectNode describeCaller() {
         ObjectNode payload = runner.json.createObject();
@@ -23,27 +32,68 @@ record CallerRows(StepRunner runner) {
         return payload;
     }
 
-    /** Adds the database to the query's payload. Only a data source that may be routed costs the transaction a query. */
-    CallerRow openRow(String xid, DataSource source, Connection connection, ObjectNode payload) {
+    /** The query for the decision's row. {@code payload} must be complete. */
+    CallerQuery describeQuery(LocalDecision decision, JsonNode payload) {
+        return runner.transactions.describeQuery(decision.branch(), runner.settings.findUrl() + StepRunner.PATH + CallerQuery.NAME,
+                payload);
+    }
+
+    /** Announces the query if the cluster can send it, and if the row's database is known without a statement. */
+    void announce(LocalDecision decision, DataSource source, Connection connection, ObjectNode payload) {
+        StepDatabases.Database database = runner.reachability.isReached() ? runner.databases.findPrepared(source) : null;
+        if (database != null && StepScope.translate(() -> isUsual(database, source, connection))) {
+            describeDatabase(payload, source, database.catalog(), database.identity());
+            decision.announce(describeQuery(decision, payload));
+        }
+    }
+
+    private static boolean isUsual(StepDatabases.Database database, DataSource source, Connection connection)
+            throws SQLException {
+        return !StepDatabases.mayBeRouted(source) && String.valueOf(connection.getCatalog()).equals(database.catalog())
+                && Objects.equals(connection.getMetaData().getURL(), database.url());
+    }
+
+    private void describeDatabase(ObjectNode payload, DataSource source, String catalog, String identity) {
+        payload.put("source", runner.settings.findName(source)).put("catalog", catalog).put("identity", identity);
+    }
+
+    /**
+     * Adds the database to the query's payload, unless that is announced: the table's qualified name then leads to it. Only a
+     * data source that may be routed costs the transaction a query.
+     */
+    CallerRow openRow(LocalDecision decision, DataSource source, Connection connection, ObjectNode payload) {
+        String xid = decision.transaction.toString();
         try {
             StepDatabases.Database database = runner.databases.prepareSource(source, false);
-            runner.databases.recordCluster(source, database);
-            String catalog = String.valueOf(connection.getCatalog());
-            boolean isUsual = !StepDatabases.mayBeRouted(source) && catalog.equals(database.catalog())
-                    && Objects.equals(connection.getMetaData().getURL(), database.url());
-            payload.put("source", runner.settings.findName(source)).put("catalog", catalog)
-                    .put("identity", isUsual ? database.identity() : StepDatabases.findOrCreateIdentity(connection));
-            return CallerRow.open(connection, isUsual ? database.table() : StepDatabases.TABLE, xid);
+            runner.databases.recordCluster(source, database, decision.transaction.cluster()::limitClient);
+            boolean isUsual = decision.isAnnounced() || isUsual(database, source, connection);
+            if (!decision.isAnnounced()) {
+                describeDatabase(payload, source, String.valueOf(connection.getCatalog()),
+                        isUsual ? database.identity() : StepDatabases.findOrCreateIdentity(connection));
+            }
+            return CallerRow.open(connection, isUsual ? database.table() : StepDatabases.TABLE, xid, decision.branch());
         } catch (SQLException e) {
             throw StepScope.translate(e);
         }
     }
 
-    /** The row precedes the request, so a query waits for its lock. */
-    void delegate(LocalDecision decision, CallerRow row, ObjectNode payload) {
-        row.finish();
-        decision.delegate(row.branch(), runner.settings.findUrl() + StepRunner.PATH + LocalDecision.CALLER,
-                runner.transactions.deriveKeys(LocalDecision.CALLER, row.branch()).get(0), payload);
+    /** Runs the query as the cluster would: on another thread, since it replaces the thread's contexts. */
+    Proof runQuery(LocalDecision decision, JsonNode payload) {
+        Call call = runner.scope.describeCall(decision.transaction.toString(), decision.branch(), "query");
+        return CompletableFuture.supplyAsync(() -> {
+            try {
+                for (int attempt = 0; attempt < QUERY_ATTEMPTS; attempt++) {
+                    int status = answerQuery(call, payload);
+                    if (status != STILL_RUNNING) {
+                        return status == 200 ? Proof.COMMITTED : Proof.ROLLED_BACK;
+                    }
+                }
+            } catch (SQLException | RuntimeException e) {
+                StepRunner.LOG.log(Level.DEBUG, "Cannot read the caller's row of " + call.xid(), e);
+            }
+            return Proof.NONE;
+        }, task -> Thread.ofVirtual().name("assent-query").start(task)).completeOnTimeout(Proof.NONE, QUERY_SECONDS,
+                TimeUnit.SECONDS).join();
     }
 
     /** Returns 200 if the row has committed, 409 if it never will, and 425 while its transaction is running. */
@@ -52,7 +102,7 @@ record CallerRows(StepRunner runner) {
         DataSource source = runner.settings.findSource(payload.path("source").asText());
         int level = SparePools.selectLevel(1);
         try {
-            runner.settings.restoreContexts(LocalDecision.CALLER, payload);
+            runner.settings.restoreContexts(CallerQuery.NAME, payload);
             StepDatabases.createMissingTable(source);
             try (Connection connection = source.getConnection()) {
                 if (String.valueOf(connection.getCatalog()).equals(payload.path("catalog").asText())

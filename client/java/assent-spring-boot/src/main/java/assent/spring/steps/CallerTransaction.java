@@ -16,6 +16,7 @@ final class CallerTransaction extends BaseTransaction {
     private final EscapeLog escapeLog;
     private final Map<Object, Object> resources = new HashMap<>();
     private Runnable callListener = () -> { };
+    private Runnable requestListener = () -> { };
     private boolean isMarked;
     private boolean isTimerStopped;
     private boolean hasEnded;
@@ -55,16 +56,26 @@ final class CallerTransaction extends BaseTransaction {
         isMarked = true;
     }
 
-    void setCallListener(Runnable listener) {
-        callListener = listener;
+    void setListeners(Runnable ofCalls, Runnable ofUnsafeRequests) {
+        callListener = ofCalls;
+        requestListener = ofUnsafeRequests;
     }
 
     @Override
     public void markCall(boolean hasStep) {
         super.markCall(hasStep);
+        runListener(callListener);
+    }
+
+    @Override
+    public void noteUnsafeRequest() {
+        runListener(requestListener);
+    }
+
+    private void runListener(Runnable listener) {
         try {
             if (simulation() == null) {
-                callListener.run();
+                listener.run();
             }
         } catch (RuntimeException e) {
             markForRollback(e);
@@ -121,19 +132,19 @@ final class CallerTransaction extends BaseTransaction {
     }
 
     private Engine.EndFailure rollBackAfter(Throwable cause) throws Engine.EndFailure {
-        rollBack();
+        rollBack(null);
         return new Engine.EndFailure(describeEnd("was rolled back", cause), false);
     }
 
-    /** Throws if work outside it may have been committed. */
-    void rollBack() throws Engine.EndFailure {
+    /** Throws if work outside it may have been committed. {@code callerBranch} is null unless the cluster may know it. */
+    void rollBack(String callerBranch) throws Engine.EndFailure {
         recordEnd(false);
         String escape = children().escape() == null ? null : "work outside it may have been committed: " + children().escape();
         String flag = escape != null ? escape : cluster().flagOutsideWrite(escapeLog);
         boolean isInterrupted = Thread.interrupted(); // the client sends nothing from an interrupted thread
         try {
             if (cluster().onDemand() != null) {
-                cluster().attempt(() -> cluster().rollBackOnDemand(flag));
+                cluster().attempt(() -> cluster().rollBackOnDemand(flag, callerBranch));
             } else if (cluster().mayHaveBegun()) {
                 cluster().attempt(() -> cluster().postRollback(flag));
             }

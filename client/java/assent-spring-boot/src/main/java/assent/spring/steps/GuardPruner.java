@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.AssentClient;
 import assent.client.internal.Queries;
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import javax.sql.DataSource;
@@ -13,11 +14,20 @@ record GuardPruner(AssentClient client, DataSource source) {
     /** Does nothing if any instance has done so within the last day. */
     void prune() throws SQLException {
         long age = StepDatabases.hasTable(source) ? claimTurn() : 0;
-        String isExpired = " and state > 0 and branch not like 'consumer:%' and update_time < now() - interval '" + age
-                + "' second";
-        for (String from = ""; age > 0 && from != null && !Thread.currentThread().isInterrupted();) {
+        if (age <= 0) {
+            return;
+        }
+        String seconds = StepDatabases.runCommitted(source, GuardPruner::isPostgresql) ? "extract(epoch from now() - update_time)"
+                : "timestampdiff(second, update_time, now())";
+        String isExpired = " and state > 0 and update_time < now() - interval '" + age + "' second"
+                + " and (branch not like 'consumer:%' or token > 0 and token < " + seconds + ")";
+        for (String from = ""; from != null && !Thread.currentThread().isInterrupted();) {
             from = deletePage(from, isExpired);
         }
+    }
+
+    private static boolean isPostgresql(Connection connection) throws SQLException {
+        return connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
     }
 
     /** Records which rows this cluster needs. Returns the age in seconds from which none does, or 0 if no pruning is due. */
@@ -26,9 +36,8 @@ record GuardPruner(AssentClient client, DataSource source) {
         StepDatabases.runCommitted(source, connection -> StepDatabases.findOrCreateToken(connection, branch, () -> 0));
         long neededAge = client.get("/service/prune-age").required("olderThanMs").asLong() / 1000;
         return StepDatabases.runCommitted(source, connection -> {
-            boolean isPostgresql = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
             // The rows are dated by the database's clock.
-            String now = isPostgresql ? "cast(extract(epoch from now()) as bigint)" : "unix_timestamp()";
+            String now = isPostgresql(connection) ? "cast(extract(epoch from now()) as bigint)" : "unix_timestamp()";
             if (Queries.change(connection, "update assent_branch set token = " + now + " - ?, update_time = now() where xid = ? "
                     + "and branch = ? and (token = 0 or update_time < now() - interval '1' day)", neededAge,
                     StepDatabases.OWN_XID, branch) == 0) {

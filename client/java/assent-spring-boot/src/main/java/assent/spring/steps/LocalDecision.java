@@ -3,121 +3,150 @@ package assent.spring.steps;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
-import assent.client.internal.global.Children;
+import assent.client.internal.global.CallerQuery;
+import assent.client.internal.global.ClusterTransaction;
 import assent.client.internal.global.Engine;
+import assent.client.internal.global.Registrar;
 import assent.client.internal.global.StepTransactions;
 import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.MissingNode;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.Executor;
 
 /** A global transaction that the commit of a local one decides. docs/reference/core-protocol.md has the protocol. */
 final class LocalDecision {
-    /** The name under which a service answers the cluster's query, as if it were a step. */
-    static final String CALLER = "assent-caller";
-
-    private static final Set<String> PENDING = Set.of("PREPARING", "COMMITTING", "ROLLING_BACK");
+    private static final String CONCLUDE_PATH = "/transaction/conclude";
+    private static final Set<String> PENDING = Set.of("PREPARING", "COMMITTING");
     private static final Duration AWAIT = Duration.ofSeconds(10);
-    /** Without a conclusion the cluster sends its query, so the caller need not insist. */
-    private static final Duration CONCLUDE_TIMEOUT = Duration.ofSeconds(5);
 
     final CallerTransaction transaction;
-
     private final AssentClient client;
-    private final Executor background;
-    /** That of the caller's row. Null unless the decision may have been delegated. */
+    private final Registrar registrar;
     private String branch;
+    /** Whether the cluster has responded to a delegation, and has the transaction. */
     private boolean isDelegated;
+    private boolean mayHaveDelegated;
     private boolean hasConfirms;
 
     /** What the caller's own database says about its commit. */
     enum Proof { COMMITTED, ROLLED_BACK, NONE }
 
-    LocalDecision(AssentClient client, CallerTransaction transaction, Executor background) {
-        this.background = background;
+    LocalDecision(AssentClient client, CallerTransaction transaction) {
         this.client = client;
         this.transaction = transaction;
+        this.registrar = transaction.cluster().onDemand();
         transaction.markDecidedByCaller();
     }
 
+    /** That of the caller's row. */
+    String branch() {
+        if (branch == null) {
+            branch = StepTransactions.makeBranch("caller-");
+        }
+        return branch;
+    }
+
+    void announce(CallerQuery query) {
+        registrar.announce(query);
+    }
+
+    boolean isAnnounced() {
+        return registrar.query() != null;
+    }
+
+    /** Whether the cluster has the transaction, or a copy of a request may have begun it. */
+    boolean needsRow() {
+        return registrar.isKnown() || registrar.hasCountingRequest();
+    }
+
+    /** Whether a step may exist that does not know the query. */
+    boolean needsDelegation() {
+        return !registrar.isConfirmed();
+    }
+
     /** Call it after the local transaction has written its row. If it throws, that transaction must not commit. */
-    void delegate(String rowBranch, String queryUrl, String signingKey, JsonNode payload) {
-        branch = rowBranch;
-        Map<String, Object> fields = new HashMap<>(Map.of("xid", transaction.toString(), "branch", branch,
-                "queryUrl", queryUrl, "signingKey", signingKey, "payload", payload));
-        if (!transaction.cluster().incarnation().isEmpty()) {
-            fields.put("incarnation", transaction.cluster().incarnation());
+    void delegate(CallerQuery query) {
+        Map<String, Object> fields = new HashMap<>(query.describeDelegation());
+        fields.put("xid", transaction.toString());
+        if (!registrar.incarnation().isEmpty()) {
+            fields.put("incarnation", registrar.incarnation());
         }
         try {
-            JsonNode delegation = client.post("/transaction/delegate", fields, null);
+            mayHaveDelegated = true;
+            JsonNode delegation = transaction.cluster().limitClient().post("/transaction/delegate", fields, null);
+            registrar.recordHiddenWork();
             if (!delegation.path("status").asText().equals("PREPARING")) {
                 throw new AssentException("TXN_DECIDED", "it is " + delegation.path("status").asText(), null);
             }
             isDelegated = true;
             hasConfirms = delegation.path("hasConfirms").asBoolean(true);
         } catch (AssentException e) {
-            throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because the cluster has not let its "
-                    + "caller decide");
+            if (!e.code().equals("TXN_NOT_FOUND") || registrar.isKnown()) {
+                throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because the cluster has not let "
+                        + "its caller decide");
+            }
         }
     }
 
-    /**
-     * Call it once, after the local transaction has ended. Returns false if that has certainly not committed.
-     *
-     * @throws OutcomeUnknownException if neither this process nor the cluster can tell
-     */
-    boolean end(Proof proof) throws Engine.EndFailure {
-        boolean committed = proof == Proof.COMMITTED;
-        if (committed && isDelegated && !hasConfirms) {
-            transaction.recordEnd(true);
-            background.execute(this::reportCommit);
-            return true;
-        }
-        String status = branch != null ? conclude(committed) : "";
-        if (!committed && !isDelegated && status.isEmpty()) {
-            transaction.rollBack();
-            return false;
-        }
-        boolean stands = committed || status.startsWith("COMMIT");
-        transaction.recordEnd(stands);
-        if (!stands && isDelegated && proof == Proof.NONE && !status.startsWith("ROLL")) {
-            throw new OutcomeUnknownException("the local commit has not been confirmed, and the cluster has not found its "
-                    + "result yet. The steps will follow that result", transaction.toString(), null, null);
-        }
-        return stands;
-    }
-
-    private void reportCommit() {
+    /** For a caller that cannot write a row, and knows of no step. If it throws, its transaction must not commit. */
+    void requireAbsence() {
         try {
-            postConclusion("", true);
+            transaction.cluster().limitClient().status(transaction.toString());
         } catch (AssentException e) {
-            StepRunner.LOG.log(Level.DEBUG, "Cannot conclude " + transaction, e);
+            if (e.code().equals("TXN_NOT_FOUND")) {
+                return;
+            }
+            throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because a copy of a request may have "
+                    + "run a step");
+        }
+        registrar.recordHiddenWork();
+        throw new AssentException("CONFLICT", "transaction " + transaction + " rolls back, because a copy of a request has run "
+                + "a step that its response does not show", null);
+    }
+
+    /** The local transaction has committed. It waits only for confirms. */
+    void reportCommit() {
+        transaction.recordEnd(true);
+        if (hasConfirms || registrar.hasConfirms()) {
+            awaitConfirms();
+        } else if (isDelegated || registrar.isKnown()) {
+            client.postLater(CONCLUDE_PATH, describeConclusion(true));
         }
     }
 
-    private JsonNode postConclusion(String query, boolean committed) {
-        return client.withTimeout(CONCLUDE_TIMEOUT).post("/transaction/conclude" + query,
-                Map.of("xid", transaction.toString(), "branch", branch, "committed", committed), null);
+    /** The local transaction has not committed, and never will. */
+    void reportRollback() throws Engine.EndFailure {
+        transaction.rollBack(isAnnounced() || mayHaveDelegated ? branch : null);
     }
 
-    /** Waits for the callbacks for a limited time. Returns the latest status, which is empty if the cluster has given none. */
-    private String conclude(boolean committed) {
+    /** Nothing shows how the local transaction has ended, so the cluster is to send its query soon. */
+    OutcomeUnknownException reportDoubt() {
+        transaction.recordEnd(false);
+        client.postLater(CONCLUDE_PATH, describeConclusion(false));
+        return new OutcomeUnknownException("the local commit has not been confirmed, and its row cannot be read. The steps will "
+                + "follow its result", transaction.toString(), null, null);
+    }
+
+    private Map<String, Object> describeConclusion(boolean committed) {
+        return Map.of("xid", transaction.toString(), "branch", branch, "committed", committed);
+    }
+
+    private void awaitConfirms() {
+        ClusterTransaction cluster = transaction.cluster();
         long start = System.nanoTime();
-        JsonNode state = MissingNode.getInstance();
         try {
+            JsonNode state;
             do {
-                state = postConclusion(Children.WAIT, committed);
-            } while (PENDING.contains(state.path("status").asText()) && System.nanoTime() - start < AWAIT.toNanos());
+                state = cluster.reportEnd(CONCLUDE_PATH, describeConclusion(true));
+            } while (PENDING.contains(state.path("status").asText()) && System.nanoTime() - start < AWAIT.toNanos()
+                    && cluster.mayAwaitCallbacks());
             if (state.path("nestedCount").asInt() > 0 && state.path("status").asText().startsWith("COMMIT")) {
                 transaction.children().awaitDescendants(start);
             }
         } catch (AssentException e) {
             StepRunner.LOG.log(Level.DEBUG, "Cannot conclude " + transaction, e);
         }
-        return state.path("status").asText();
     }
 }

@@ -2,12 +2,14 @@ package assent.spring.steps;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
+import assent.client.StepRow;
 import assent.client.internal.global.BaseTransaction;
 import assent.client.internal.global.ClusterTransaction;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.EscapeLog;
 import assent.client.internal.global.Nesting;
 import assent.spring.internal.LocalManagers;
+import assent.spring.internal.pools.SparePools;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -15,11 +17,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadFactory;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
@@ -38,9 +36,7 @@ import org.springframework.util.Assert;
 
 /** Not part of the API. Without JTA, ties steps and requests to the transactions of the application's own managers. */
 public final class LocalEngine extends Engine implements AutoCloseable {
-    private static final int CONCLUSIONS_MAX = 64;
-    private static final long IDLE_SECONDS = 30;
-    private static final long CLOSE_SECONDS = 5;
+    private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(5);
 
     private final Map<DataSource, PlatformTransactionManager> managers = new ConcurrentHashMap<>();
     private final EscapeLog escapeLog = new EscapeLog();
@@ -50,9 +46,6 @@ public final class LocalEngine extends Engine implements AutoCloseable {
      */
     private final ThreadLocal<Deque<CallerLink>> links = ThreadLocal.withInitial(ArrayDeque::new);
     private final ThreadLocal<CallerTransaction> request = new ThreadLocal<>();
-    /** If all its threads are busy, or after its end, a caller sends its conclusion itself. */
-    private final ExecutorService conclusions = new ThreadPoolExecutor(0, CONCLUSIONS_MAX, IDLE_SECONDS, TimeUnit.SECONDS,
-            new SynchronousQueue<>(), createThreads("assent-conclusion-"), (task, full) -> task.run());
     private volatile CallerRows rows;
 
     public LocalEngine(AssentClient client, Duration defaultTimeout) {
@@ -68,12 +61,7 @@ public final class LocalEngine extends Engine implements AutoCloseable {
     /** A program that ends may be the only one that could answer the cluster's query. */
     @Override
     public void close() {
-        conclusions.shutdown();
-        try {
-            conclusions.awaitTermination(CLOSE_SECONDS, TimeUnit.SECONDS);
-        } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-        }
+        client().awaitBackground(CLOSE_TIMEOUT);
     }
 
     /** Begins to follow the transactions of the application's managers. */
@@ -108,7 +96,7 @@ public final class LocalEngine extends Engine implements AutoCloseable {
     LocalDecision createDecision(Duration timeout) {
         ClusterTransaction cluster =
                 ClusterTransaction.createOnDemand(client(), timeout == null ? defaultTimeout() : timeout, timeout != null);
-        return new LocalDecision(client(), new CallerTransaction(cluster, escapeLog), conclusions);
+        return new LocalDecision(client(), new CallerTransaction(cluster, escapeLog));
     }
 
     /** The level of the {@link SparePools} of which this thread holds no connection. */
@@ -171,7 +159,7 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         if (commits) {
             joined.commit();
         } else {
-            joined.rollBack();
+            joined.rollBack(null);
         }
     }
 
@@ -180,6 +168,11 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         CallerLink link = findLink();
         Assert.state(link != null && link.findOwn() == null, "a step needs a transaction manager with synchronization");
         link.beginStep();
+    }
+
+    /** The row's last statement is that of the thread's transaction. */
+    void finishWith(StepRow row) {
+        findLink().setStepRow(row);
     }
 
     /** Only within a step or callback. */

@@ -2,9 +2,12 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.StepRow;
 import assent.spring.internal.jpa.Overwrites;
 import assent.spring.internal.proxies.Execution;
 import com.fasterxml.jackson.databind.JsonNode;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.util.List;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
@@ -19,8 +22,12 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
         return step == null ? List.of(name) : step.method.listNames();
     }
 
-    /** Returns the guard's verdict. After an exception the call is to be repeated. */
-    Guard.Verdict run(String name, Call call, JsonNode body) throws Throwable {
+    /** {@code isUndone}: it is a cancel, and the compensation has run now or earlier. */
+    record Outcome(Guard.Verdict verdict, boolean isUndone) {
+    }
+
+    /** After an exception the call is to be repeated. */
+    Outcome run(String name, Call call, JsonNode body) throws Throwable {
         BoundStep step = steps.findStep(name);
         if (step == null) {
             throw new IllegalArgumentException("this service has no step " + name + ". If it was renamed, add that name to "
@@ -56,14 +63,16 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
         }
     }
 
-    private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result,
+    private Outcome runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result,
             StepDatabases.Database database, Overwrites overwrites) throws Throwable {
         StepMethod method = step.method;
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
                 : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
-        return (Guard.Verdict) runner.scope.run(step, null, isolation, true, () -> {
-            Guard.Verdict verdict = runner.scope.enterGuard(step, call.xid(), call.branch(), call.op());
+        return (Outcome) runner.scope.run(step, null, isolation, true, () -> {
+            StepRow row = runner.scope.enterGuard(step, call.xid(), call.branch(), call.op());
+            Guard.Verdict verdict = row.verdict();
+            boolean isCancel = call.op().equals("cancel");
             boolean committed = verdict == Guard.Verdict.RUN;
             boolean lacksRow = verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY;
             if (lacksRow && !(payload.path("catalog").asText(database.catalog()).equals(database.catalog())
@@ -77,14 +86,20 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
                         + "has got another. Declare the tenant as a StepContext bean");
             }
             if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
-                return verdict;
+                return new Outcome(verdict, isCancel && StepScope.translate(row::isCompensated));
+            } else if (!committed) {
+                StepScope.translate(() -> {
+                    row.markCompensated();
+                    return null;
+                });
             }
+
             overwrites.lockRows();
             runner.engine.putResource(Overwrites.class, overwrites);
             CurrentStep current = new CurrentStep(call.branch(), committed);
             Object[] arguments = runner.json.decodeArguments(method, payload, callback.method().getParameterCount());
             if (callback.takesResult() && committed) {
-                arguments[method.parameterKeys.size()] = runner.json.decodeResult(method, result);
+                arguments[method.parameterKeys.size()] = runner.json.decodeResult(method, findResult(result, row));
             }
             if (callback.takesStep()) {
                 arguments[arguments.length - 1] = current;
@@ -103,7 +118,13 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
                 overwrites.requireFresh(); // the same failure within the commit is logged
                 runner.engine.runAfterFlush(overwrites::requireFresh);
             }
-            return verdict;
+            return new Outcome(verdict, isCancel);
         });
+    }
+
+    /** That of the call, or else that of the row. */
+    private JsonNode findResult(JsonNode sent, StepRow row) throws IOException {
+        String stored = sent.has("value") ? null : StepScope.translate(row::readResult);
+        return stored == null ? sent : runner.json.parse(stored.getBytes(StandardCharsets.UTF_8));
     }
 }

@@ -1,5 +1,6 @@
 package assent.spring.steps;
 
+import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Queries;
@@ -7,15 +8,19 @@ import assent.client.internal.global.Engine;
 import assent.client.internal.global.EnginePool;
 import assent.spring.internal.DescribedDataSource;
 import assent.spring.internal.pools.SparePools;
+import java.lang.System.Logger.Level;
 import java.security.SecureRandom;
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;
+import java.sql.PreparedStatement;
+import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.LongSupplier;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
@@ -45,8 +50,9 @@ final class StepDatabases {
      * @param resource the name of the pool
      * @param catalog the server's name of the database
      * @param table the qualified name of {@code assent_branch}
+     * @param hasResults whether that table has the column {@code result}
      */
-    record Database(String resource, String catalog, String identity, String url, String table) {
+    record Database(String resource, String catalog, String identity, String url, String table, boolean hasResults) {
     }
 
     StepDatabases(Engine engine) {
@@ -105,13 +111,31 @@ final class StepDatabases {
     }
 
     /** Precedes the first guard row. Until this cluster has said which rows it needs, no other one may prune the table. */
-    void recordCluster(DataSource source, Database database) throws SQLException {
+    void recordCluster(DataSource source, Database database, Supplier<AssentClient> client) throws SQLException {
         Integer moves = engine.client().movesFollowed();
         if (!moves.equals(recorded.get(database.identity()))) {
-            String branch = CLUSTER_ROW + engine.client().clusterIdentity();
+            String branch = CLUSTER_ROW + client.get().clusterIdentity();
             runApart(() -> runCommitted(source, connection -> findOrCreateToken(connection, branch, () -> 0)));
             recorded.put(database.identity(), moves);
         }
+    }
+
+    /** Spares the first order that work, for which it would need a second connection. */
+    void recordClusterEarly() {
+        ready.forEach((key, database) -> {
+            try {
+                if (key instanceof DataSource source && !mayBeRouted(source)) {
+                    recordCluster(source, database, engine::client);
+                }
+            } catch (SQLException | RuntimeException e) {
+                StepRunner.LOG.log(Level.DEBUG, "The cluster's row is left to the first order", e);
+            }
+        });
+    }
+
+    /** Null unless it has been prepared. */
+    Database findPrepared(DataSource source) {
+        return ready.get(source);
     }
 
     /** The work gets connections that are in no transaction of the application. */
@@ -154,8 +178,21 @@ final class StepDatabases {
             }
             String table = mayBeRouted(source) ? TABLE : server.getDatabaseProductName().equals("PostgreSQL")
                     ? Queries.findRow(connection, NAME_TABLE).get(0) : "`" + catalog.replace("`", "``") + "`.assent_branch";
-            return new Database(resource, catalog, findOrCreateIdentity(connection), server.getURL(), table);
+            return new Database(resource, catalog, findOrCreateIdentity(connection), server.getURL(), table,
+                    hasResultColumn(connection));
         });
+    }
+
+    private static boolean hasResultColumn(Connection connection) throws SQLException {
+        try (PreparedStatement query = connection.prepareStatement("select * from assent_branch where 1 = 0")) {
+            ResultSetMetaData columns = query.executeQuery().getMetaData();
+            for (int i = 1; i <= columns.getColumnCount(); i++) {
+                if (columns.getColumnName(i).equalsIgnoreCase("result")) {
+                    return true;
+                }
+            }
+            return false;
+        }
     }
 
     static String findOrCreateIdentity(Connection connection) throws SQLException {

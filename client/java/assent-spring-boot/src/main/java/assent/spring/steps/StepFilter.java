@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.internal.global.CallerQuery;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
@@ -34,7 +35,11 @@ final class StepFilter implements Filter, Ordered {
     /** A repetition would only occupy a connection while it waits for the guard row. */
     private final Set<String> running = ConcurrentHashMap.newKeySet();
 
-    private record Response(int status, String body) {
+    /** {@code work} is the value of {@code Assent-Work}, or null. */
+    private record Response(int status, String body, String work) {
+        Response(int status, String body) {
+            this(status, body, null);
+        }
     }
 
     StepFilter(StepRunner runner, StepCallbacks callbacks) {
@@ -61,6 +66,9 @@ final class StepFilter implements Filter, Ordered {
         Response response = handle(request, path.substring(prefix.length()));
         byte[] body = response.body.getBytes(StandardCharsets.UTF_8);
         ((HttpServletResponse) output).setStatus(response.status);
+        if (response.work != null) {
+            ((HttpServletResponse) output).setHeader("Assent-Work", response.work);
+        }
         output.setContentType(response.body.startsWith("{") ? "application/json" : "text/plain;charset=UTF-8");
         output.setContentLength(body.length);
         output.getOutputStream().write(body);
@@ -85,13 +93,15 @@ final class StepFilter implements Filter, Ordered {
             return new Response(425, "an earlier call of this branch is still running");
         }
         try {
-            if (name.equals(LocalDecision.CALLER)) {
+            if (name.equals(CallerQuery.NAME)) {
                 int status = runner.callerRows.answerQuery(Call.of(request::getHeader), runner.json.parse(body));
                 return new Response(status, status == 200 ? DONE : status == 409 ? ABSENT : "its transaction is still running");
             }
-            Guard.Verdict verdict = callbacks.run(name, Call.of(request::getHeader), runner.json.parse(body));
-            return verdict.isSuccess() ? new Response(200, DONE)
-                    : new Response(409, "the guard of the step " + name + " refuses the call: " + verdict);
+            Call call = Call.of(request::getHeader);
+            StepCallbacks.Outcome outcome = callbacks.run(name, call, runner.json.parse(body));
+            String work = !call.op().equals("cancel") ? null : outcome.isUndone() ? "undone" : "none";
+            return outcome.verdict().isSuccess() ? new Response(200, DONE, work)
+                    : new Response(409, "the guard of the step " + name + " refuses the call: " + outcome.verdict());
         } catch (Throwable e) {
             LOG.log(Level.ERROR, "The " + request.getHeader("Assent-Op") + " of the step " + name + " has failed in transaction "
                     + request.getHeader("Assent-Xid") + ", and the cluster will repeat it", e);

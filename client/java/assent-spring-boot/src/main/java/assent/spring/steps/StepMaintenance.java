@@ -37,7 +37,8 @@ final class StepMaintenance implements SmartLifecycle {
     @Override
     public void start() {
         threads = Executors.newScheduledThreadPool(2, LocalEngine.createThreads("assent-maintenance-"));
-        threads.schedule(this::probeUrl, FIRST_DELAY_SECONDS, TimeUnit.SECONDS);
+        runner.reachability.expectCluster();
+        threads.execute(this::probeUrl);
         threads.scheduleWithFixedDelay(this::pruneTables, FIRST_DELAY_SECONDS, PRUNE_PAUSE_SECONDS, TimeUnit.SECONDS);
     }
 
@@ -56,6 +57,7 @@ final class StepMaintenance implements SmartLifecycle {
         try {
             if (!callbacks.steps().listSteps().isEmpty() || !runner.engine.isXa() && runner.settings.callsServices()) {
                 new UrlProbe(callbacks).run();
+                runner.databases.recordClusterEarly();
             }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
@@ -67,6 +69,7 @@ final class StepMaintenance implements SmartLifecycle {
     private void pruneTables() {
         Set<DataSource> sources = new HashSet<>(runner.databases.listSources());
         callbacks.steps().listSteps().stream().map(step -> step.dataSource).filter(Objects::nonNull).forEach(sources::add);
+        runner.settings.beans.getBeanProvider(DataSource.class).ifUnique(source -> sources.add(StepSettings.unwrap(source)));
         for (DataSource source : sources) {
             try {
                 new GuardPruner(runner.engine.client(), source).prune();

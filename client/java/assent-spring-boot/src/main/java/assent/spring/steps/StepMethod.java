@@ -1,5 +1,6 @@
 package assent.spring.steps;
 
+import assent.client.internal.global.CallerQuery;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Type;
@@ -131,7 +132,7 @@ final class StepMethod {
 
     private void checkDeclaration() {
         for (String each : listNames()) {
-            require(!each.equals(LocalDecision.CALLER) && !each.equals(UrlProbe.NAME), "the name " + each + " is reserved");
+            require(!each.equals(CallerQuery.NAME) && !each.equals(UrlProbe.NAME), "the name " + each + " is reserved");
             require(each.matches("(?!\\.+$)[A-Za-z0-9._-]{1,100}"),
                     "the name '" + each + "' must have 1 to 100 letters, digits and ._-");
         }

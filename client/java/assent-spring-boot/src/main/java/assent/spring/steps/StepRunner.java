@@ -4,16 +4,20 @@ import static org.springframework.transaction.TransactionDefinition.ISOLATION_DE
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.StepRow;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.StepTransactions;
+import assent.spring.internal.BootClasses;
 import assent.spring.internal.jpa.EntityChecks;
 import assent.spring.internal.proxies.Execution;
 import assent.spring.internal.proxies.PlainCalls;
 import assent.spring.web.ErrorResponses;
 import assent.spring.web.SpringInternals;
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.lang.System.Logger.Level;
+import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
@@ -32,6 +36,7 @@ import org.springframework.util.ClassUtils;
 final class StepRunner implements SmartInitializingSingleton {
     static final System.Logger LOG = System.getLogger("assent.spring");
     static final String PATH = "/assent/steps/";
+    private static final int RESULT_BYTES_MAX = 64 << 10;
     private static final String EXECUTION = Execution.class.getName();
     private static final PlainCalls PLAIN_CALLS = new PlainCalls(StepMethod::findAnnotated, StepScope.class);
     /** The classes whose exceptions quote no business data. */
@@ -46,6 +51,7 @@ final class StepRunner implements SmartInitializingSingleton {
     final CallerRows callerRows;
     final StepJson json;
     final StepSettings settings;
+    final Reachability reachability;
 
     /** Rolls the local transaction back, although the method has returned. */
     private static final class ErrorResult extends RuntimeException {
@@ -61,6 +67,7 @@ final class StepRunner implements SmartInitializingSingleton {
     StepRunner(Engine engine, StepSettings settings) {
         this.engine = engine;
         this.settings = settings;
+        this.reachability = new Reachability(BootClasses.hasBean(settings.beans, StepTester.class));
         this.transactions = new StepTransactions(engine, settings.keys());
         this.callerRows = new CallerRows(this);
         this.databases = new StepDatabases(engine);
@@ -144,7 +151,8 @@ final class StepRunner implements SmartInitializingSingleton {
             String owner = registered != null ? registered
                     : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
             transactions.enter(attempt); // now with its owner
-            if (scope.enterGuard(step, owner, attempt.branch, "try") != Guard.Verdict.RUN) {
+            StepRow row = scope.enterGuard(step, owner, attempt.branch, "try");
+            if (row.verdict() != Guard.Verdict.RUN) {
                 throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                         + owner + " has been rolled back", null);
             }
@@ -152,10 +160,28 @@ final class StepRunner implements SmartInitializingSingleton {
             if (!isRollbackOnly()) {
                 json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
                 if (method.keepsResult()) { // its listeners may change the result
-                    Synchronizations.runBeforeCommit(readOnly -> attempt.keepResult(json.encodeResult(method, value)));
+                    Synchronizations.runBeforeCommit(readOnly ->
+                            keepResult(step, attempt, row, payload, json.encodeResult(method, value)));
                 }
             }
             return value;
+        });
+    }
+
+    /** A tenant's table may lack the column that the default one has. */
+    private void keepResult(BoundStep step, StepTransactions.Attempt attempt, StepRow row, JsonNode payload, JsonNode result) {
+        if (step.mayBeRouted() || payload.has("context") || !databases.prepareDatabase(step, false).hasResults()) {
+            attempt.keepResult(result);
+            return;
+        }
+        String text = result.toString();
+        if (text.getBytes(StandardCharsets.UTF_8).length > RESULT_BYTES_MAX) {
+            throw new AssentException("TOO_LARGE", "cannot store the result of the step " + step.method.name
+                    + ": it has more than 64 KiB", null);
+        }
+        StepScope.translate(() -> {
+            row.keepResult(text);
+            return null;
         });
     }
 
@@ -219,7 +245,7 @@ final class StepRunner implements SmartInitializingSingleton {
         StepDatabases.Database database = databases.prepareDatabase(step, false);
         try {
             if (!attempt.isSimulated()) {
-                databases.recordCluster(step.dataSource, database);
+                databases.recordCluster(step.dataSource, database, attempt::limitClient);
             }
         } catch (AssentException e) {
             throw StepTransactions.explain(e, "cannot register the step " + method.name);

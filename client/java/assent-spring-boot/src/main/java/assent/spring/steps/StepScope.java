@@ -1,7 +1,7 @@
 package assent.spring.steps;
 
 import assent.client.Call;
-import assent.client.Guard;
+import assent.client.StepRow;
 import assent.client.internal.GuardScope;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Queries;
@@ -122,25 +122,18 @@ final class StepScope {
     }
 
     /** Writes the guard row, as the first work of {@link #run}. Only a pool of assent notices if its transaction ends early. */
-    Guard.Verdict enterGuard(BoundStep step, String xid, String branch, String op) {
+    StepRow enterGuard(BoundStep step, String xid, String branch, String op) {
         Call call = describeCall(xid, branch, op);
         Connection connection = DataSourceUtils.getConnection(step.dataSource);
         try {
             connection.getMetaData(); // a lazy proxy reports auto-commit until it has its connection
             WaitingMessages.swapCall(new WaitingMessages.Running(call, connection));
-            if (local == null) {
-                return Guard.enter(connection, call);
+            StepRow row = StepRow.enter(connection, call, local == null);
+            if (local != null) {
+                GuardScope.open(connection); // a write through any other connection is refused from now on
+                local.finishWith(row);
             }
-            Guard.Entry entry = Guard.enterUnfinished(connection, call);
-            GuardScope.open(connection); // a write through any other connection is refused from now on
-            local.runAfterFlush(() -> {
-                try {
-                    entry.finish().run();
-                } catch (SQLException e) {
-                    throw translate(e);
-                }
-            });
-            return entry.verdict();
+            return row;
         } catch (SQLException e) {
             throw translate(e);
         } finally {
@@ -160,6 +153,15 @@ final class StepScope {
             throw StepDatabases.isMissingTable(e) ? new MissingTable(e) : translate(e);
         } finally {
             DataSourceUtils.releaseConnection(connection, step.dataSource);
+        }
+    }
+
+    /** Runs the library's own statements, and throws what Spring would for their errors. */
+    static <T> T translate(OwnSql.Work<T> statements) {
+        try {
+            return statements.run();
+        } catch (SQLException e) {
+            throw translate(e);
         }
     }
 

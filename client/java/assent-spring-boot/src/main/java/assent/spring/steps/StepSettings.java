@@ -152,7 +152,7 @@ final class StepSettings {
     }
 
     /** As Spring's transaction managers do. */
-    private static DataSource unwrap(DataSource source) {
+    static DataSource unwrap(DataSource source) {
         return source instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : source;
     }
 }

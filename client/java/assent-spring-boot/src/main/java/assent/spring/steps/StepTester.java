@@ -154,7 +154,7 @@ public final class StepTester {
             CompletableFuture.runAsync(() -> {
                 try {
                     for (int i = 0; i < 2; i++) {
-                        Guard.Verdict verdict = callbacks.run(branch.step, call, branch.body);
+                        Guard.Verdict verdict = callbacks.run(branch.step, call, branch.body).verdict();
                         if (!verdict.isSuccess()) {
                             throw new IllegalStateException("the guard's verdict is " + verdict);
                         }

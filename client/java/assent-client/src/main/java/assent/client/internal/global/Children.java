@@ -20,8 +20,9 @@ import java.util.function.Predicate;
  * step that has failed, and without a child that has rolled back or never began, so this class must prevent that.
  */
 public final class Children {
-    /** Makes the response to a decision wait for the end of the transaction, for less than the timeout of an attempt. */
-    public static final String WAIT = "?waitMs=2500";
+    /** The response to a decision waits this long for the end of the transaction, which is less than an attempt may take. */
+    static final long WAIT_MS = 2500;
+    public static final String WAIT = "?waitMs=" + WAIT_MS;
     private static final Set<String> PENDING = Set.of("COMMITTING", "ROLLING_BACK");
     private static final long AWAIT_NS = TimeUnit.SECONDS.toNanos(10);
     private static final long FIRST_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(5);
@@ -37,6 +38,7 @@ public final class Children {
     private final Set<Request> failedBodies = ConcurrentHashMap.newKeySet();
     private volatile String escape;
     private volatile String outsideWrite;
+    private volatile FailedStep failedStep;
     private volatile boolean hasCalls;
     private volatile boolean hasSteps;
     private volatile boolean hasRemoteSteps;
@@ -71,6 +73,16 @@ public final class Children {
 
     public void recordOutsideWrite(String reason) {
         outsideWrite = reason;
+    }
+
+    /** Null unless a registered step has failed, here or in a called service. */
+    public FailedStep failedStep() {
+        return failedStep;
+    }
+
+    /** Only the first one counts. {@code step} may be null. */
+    public void recordFailedStep(FailedStep step) {
+        failedStep = failedStep == null ? step : failedStep;
     }
 
     public boolean isEmpty() {

@@ -11,11 +11,15 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.TimeUnit;
 
 /** What the cluster knows of one global transaction, and the requests that begin and decide it. */
 public final class ClusterTransaction {
     static final System.Logger LOG = System.getLogger("assent.client");
     private static final Set<String> REFUSALS = Set.of("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT");
+    private static final String ROLLBACK_PATH = "/transaction/rollback";
+    /** The time for reporting the end of a transaction whose own timeout leaves less. */
+    private static final long REPORT_NS_MIN = TimeUnit.SECONDS.toNanos(1);
     private static final String REQUEST_FAILED = "a request to another service ran steps and failed";
 
     private final AssentClient client;
@@ -84,8 +88,9 @@ public final class ClusterTransaction {
 
     /** An outermost transaction that its first step begins. Unless {@code isTimedFromNow}, it has no limit before that. */
     public static ClusterTransaction createOnDemand(AssentClient client, Duration timeout, boolean isTimedFromNow) {
-        ClusterTransaction created = new ClusterTransaction(client, Xids.makeOnDemandXid(), "TCC", timeout);
-        created.onDemand = new Registrar(client, created.xid, "");
+        ClusterTransaction created =
+                new ClusterTransaction(client.failFast(Registrar.NO_LIMIT), Xids.makeOnDemandXid(), "TCC", timeout);
+        created.onDemand = new Registrar(created.client, created.xid, "");
         created.isTimedFromBegin = !isTimedFromNow;
         if (!client.application().isEmpty()) {
             created.onDemand.setLabel("owner", client.application());
@@ -98,7 +103,8 @@ public final class ClusterTransaction {
         if (!nesting.registrar.isOnDemand()) {
             return new ClusterTransaction(client, nesting, timeout);
         }
-        ClusterTransaction created = new ClusterTransaction(client, nesting, Duration.ofMillis(nesting.invitation.timeoutMs()));
+        ClusterTransaction created = new ClusterTransaction(client.failFast(Registrar.NO_LIMIT), nesting,
+                Duration.ofMillis(nesting.invitation.timeoutMs()));
         created.onDemand = nesting.registrar;
         created.isTimedFromBegin = true;
         return created;
@@ -128,6 +134,40 @@ public final class ClusterTransaction {
 
     public long remainingNanos() {
         return isTimedFromBegin ? timeout.toNanos() - onDemand.measureAgeNanos() : deadline - System.nanoTime();
+    }
+
+    /** How long a step or the commit may wait for the cluster. */
+    private long limitRequest() {
+        return isOutermostOnDemand() && isTimedFromBegin && !onDemand.isKnown() ? Registrar.NO_LIMIT : remainingNanos();
+    }
+
+    /** The same for reporting its end. Only a timeout of the application's own applies to that. */
+    private long limitReport() {
+        return isOutermostOnDemand() && !isTimedFromBegin ? Math.max(REPORT_NS_MIN, remainingNanos()) : Registrar.NO_LIMIT;
+    }
+
+    /** The client for a request on which a step or the commit waits. */
+    public AssentClient limitClient() {
+        return client.failFast(limitRequest());
+    }
+
+    /** Whether the application's own timeout leaves time to wait for callbacks. */
+    public boolean mayAwaitCallbacks() {
+        return limitReport() / 2 >= TimeUnit.MILLISECONDS.toNanos(Children.WAIT_MS);
+    }
+
+    /** Reports its end, and waits a moment for the callbacks. If the cluster is not reached, it goes on in the background. */
+    public JsonNode reportEnd(String path, Map<String, Object> fields) {
+        long limit = limitReport();
+        long waitMs = Math.min(Children.WAIT_MS, TimeUnit.NANOSECONDS.toMillis(limit / 2));
+        try {
+            return client.failFast(limit).post(path + (nesting == null ? "?waitMs=" + waitMs : ""), fields, null);
+        } catch (AssentException e) {
+            if (e.isRetryable() || e.code().equals("CLOSED")) {
+                client.postLater(path, fields);
+            }
+            throw e;
+        }
     }
 
     private long countRemainingMs() {
@@ -174,8 +214,12 @@ public final class ClusterTransaction {
 
     /** Begins the transaction at the cluster, unless that has happened. Returns its incarnation, which may be empty. */
     public String ensureBegun() {
+        return ensureBegun(client);
+    }
+
+    private String ensureBegun(AssentClient sender) {
         if (!isKnown) {
-            incarnation = begin(List.of()).path("incarnation").asText();
+            incarnation = begin(sender, List.of()).path("incarnation").asText();
             isKnown = true;
         }
         return incarnation;
@@ -183,6 +227,10 @@ public final class ClusterTransaction {
 
     /** Begins it together with its branches. */
     public JsonNode begin(List<Map<String, Object>> branches) {
+        return begin(client, branches);
+    }
+
+    private JsonNode begin(AssentClient sender, List<Map<String, Object>> branches) {
         long timeoutMs = countRemainingMs();
         if (nesting != null) { // after a failure, the xid may be that of an earlier delivery of the request
             JsonNode response = nesting.begin(timeoutMs);
@@ -193,18 +241,18 @@ public final class ClusterTransaction {
         Map<String, Object> fields = new HashMap<>(Map.of("xid", xid, "mode", mode, "timeoutMs", timeoutMs));
         fields.put("branches", branches);
         fields.compute(Registrar.BUSINESS_KEY, (name, none) -> businessKey);
-        return client.post("/transaction/begin", fields, null);
+        return sender.post("/transaction/begin", fields, null);
     }
 
     /** Registers a step, and begins the transaction if need be. */
     JsonNode registerStep(Map<String, Object> fields) {
         if (isDeferred()) {
-            return nesting.registerStep(fields);
+            return nesting.registerStep(fields, limitRequest());
         } else if (onDemand != null) {
-            return onDemand.register(fields, countRemainingMs());
+            return onDemand.register(fields, countRemainingMs(), limitRequest());
         }
-        ensureBegun();
-        return client.post("/transaction/step", fields);
+        ensureBegun(limitClient());
+        return limitClient().postShared(Registrar.STEP_PATH, fields);
     }
 
     /** Permits a request to another service. Only a transaction that cannot begin on demand begins for that. */
@@ -218,16 +266,16 @@ public final class ClusterTransaction {
     /** The cluster refuses this if the request has run a step, and afterwards refuses such a step. */
     public void claimRequest(String id) {
         if (onDemand != null) {
-            onDemand.register(Map.of("branch", id), countRemainingMs());
+            onDemand.register(Map.of("branch", id), countRemainingMs(), limitRequest());
         } else {
-            client.post("/transaction/step", Map.of("xid", xid, "branch", id));
+            client.post(Registrar.STEP_PATH, Map.of("xid", xid, "branch", id));
         }
     }
 
     /** Before its commit or vote. A caller repeats a request only if it can claim that, so work further on must prevent this. */
     public void claimRequests() {
         if (onDemand != null) {
-            onDemand.claimIdleRequests(countRemainingMs());
+            onDemand.claimIdleRequests(countRemainingMs(), limitRequest());
         }
         if (onDemand != null && nesting != null && onDemand.mayHaveRemoteWork()) {
             nesting.claim();
@@ -289,21 +337,36 @@ public final class ClusterTransaction {
 
     /** {@code escape} says why part of the work may have been committed, and makes the outcome heuristic; or it is null. */
     public void postRollback(String escape) {
-        decided = escape != null ? EscapeLog.postHeuristicRollback(client, xid, escape) : client.post("/transaction/rollback",
-                Map.of("xid", xid, "reason",
-                        nesting != null && nesting.isDeclined() ? Nesting.DECLINED : "the application rolled back"), null);
+        String reason = nesting != null && nesting.isDeclined() ? Nesting.DECLINED : "the application rolled back";
+        AssentClient sender = children.hasAnyStep() && escape == null ? client.failFast(Registrar.NO_LIMIT) : client;
+        decided = sender.post(ROLLBACK_PATH, describeRollback(xid, reason, escape, nesting == null), null);
     }
 
-    /** The rollback if it is {@link #onDemand}. That of a joined request ends the caller's transaction. */
-    public void rollBackOnDemand(String escape) {
+    private Map<String, Object> describeRollback(String target, String reason, String escape, boolean hasSteps) {
+        Map<String, Object> fields = new HashMap<>(escape != null ? EscapeLog.describeHeuristicRollback(target, escape)
+                : Map.of("xid", target, "reason", reason));
+        if (hasSteps && children.failedStep() != null) {
+            fields.put("failedBranch", children.failedStep().branch());
+            fields.put("failure", children.failedStep().message());
+        }
+        return fields;
+    }
+
+    /**
+     * The rollback if it is {@link #onDemand}. That of a joined request ends the caller's transaction.
+     *
+     * @param callerBranch that of the caller's row, which will never commit; or null
+     */
+    public void rollBackOnDemand(String escape, String callerBranch) {
         if (nesting == null ? !onDemand.mayHaveRegistered() : !nesting.hasParentSteps() && !onDemand.mayHaveRemoteWork()) {
             return;
         }
-        onDemand.claimUnansweredRequest(countRemainingMs());
+        onDemand.claimUnansweredRequest(countRemainingMs(), limitReport());
+        Map<String, Object> fields =
+                describeRollback(onDemand.xid(), nesting == null ? "the application rolled back" : REQUEST_FAILED, escape, true);
+        fields.compute("callerBranch", (name, none) -> callerBranch);
         try {
-            decided = escape != null ? EscapeLog.postHeuristicRollback(client, onDemand.xid(), escape)
-                    : client.post("/transaction/rollback" + (nesting == null ? Children.WAIT : ""), Map.of("xid", onDemand.xid(),
-                            "reason", nesting == null ? "the application rolled back" : REQUEST_FAILED), null);
+            decided = reportEnd(ROLLBACK_PATH, fields);
         } catch (AssentException e) {
             if (!e.code().equals("TXN_NOT_FOUND")) { // then there is nothing to undo
                 throw e;
@@ -322,14 +385,14 @@ public final class ClusterTransaction {
 
     /** Follows the rollback: has the steps undone, and waits for that. Unless {@code isFlagged}, it logs what remains. */
     public void undoSteps(int resources, boolean isFlagged) {
-        if (nesting == null) {
+        if (nesting == null && mayAwaitCallbacks()) {
             String remainder = children.awaitRollback(decided, ownsSteps(resources));
             if (remainder != null && !isFlagged) {
                 EscapeLog.logLocally(xid, remainder);
             }
         } else if (onDemand == null && nesting.hasParentSteps()) {
-            attempt(() -> client.post("/transaction/rollback", Map.of("xid", nesting.invitation.parent(),
-                    "reason", REQUEST_FAILED), null));
+            attempt(() -> client.failFast(Registrar.NO_LIMIT).post(ROLLBACK_PATH,
+                    describeRollback(nesting.invitation.parent(), REQUEST_FAILED, null, true), null));
         }
     }
 

@@ -32,8 +32,11 @@ public final class EscapeLog {
     }
 
     public static JsonNode postHeuristicRollback(AssentClient client, String xid, String cause) {
+        return client.post("/transaction/rollback", describeHeuristicRollback(xid, cause), null);
+    }
+
+    static Map<String, Object> describeHeuristicRollback(String xid, String cause) {
         String text = cause.replaceAll("[^ -~]", "?");
-        String reason = text.substring(0, Math.min(text.length(), REASON_BYTES_MAX));
-        return client.post("/transaction/rollback", Map.of("xid", xid, "reason", reason, "outcome", "HEURISTIC"), null);
+        return Map.of("xid", xid, "reason", text.substring(0, Math.min(text.length(), REASON_BYTES_MAX)), "outcome", "HEURISTIC");
     }
 }

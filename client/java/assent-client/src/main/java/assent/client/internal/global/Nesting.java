@@ -19,7 +19,7 @@ public final class Nesting {
 
     public final Invitation invitation;
     public final boolean defers;
-    final Registrar registrar;
+    public final Registrar registrar;
 
     private final AssentClient client;
     /** The cluster's response to the begin, or null before it. */
@@ -37,7 +37,7 @@ public final class Nesting {
         this.invitation = invitation;
         this.defers = defers;
         this.xid = invitation.nestedXid();
-        this.registrar = new Registrar(client, invitation.parent(), invitation.incarnation());
+        this.registrar = new Registrar(defers ? client.failFast(Registrar.NO_LIMIT) : client, invitation.parent(), invitation.incarnation());
         registrar.parseLabels(labels);
     }
 
@@ -87,6 +87,17 @@ public final class Nesting {
         return xid.equals(invitation.xid()) ? registrar.formatBegun(mayHaveBegun || hasCalledStep) : null;
     }
 
+    /** The value of {@code Assent-Announced}, or null. A nested transaction is decided only by a delegation. */
+    public String formatAnnounced() {
+        return registrar.isConfirmed() && !mayHaveBegun ? registrar.query().branch() : null;
+    }
+
+    /** The handler has forwarded the request with its header, and a step of that service has taken its xid. */
+    public void recordForwardedStep() {
+        claimed = true;
+        hasParentSteps = true;
+    }
+
     /** Makes the cluster refuse a repetition of the request, unless a step has done so. */
     void claim() {
         if (needsClaim()) {
@@ -125,9 +136,9 @@ public final class Nesting {
         }
     }
 
-    public JsonNode registerStep(Map<String, Object> step) {
+    JsonNode registerStep(Map<String, Object> step, long limitNanos) {
         try {
-            JsonNode response = register(step);
+            JsonNode response = register(step, limitNanos);
             hasParentSteps = true;
             return response;
         } catch (OutcomeUnknownException e) {
@@ -136,9 +147,13 @@ public final class Nesting {
         }
     }
 
-    private JsonNode register(Map<String, Object> branch) {
+    private void register(Map<String, Object> branch) {
+        register(branch, Registrar.NO_LIMIT);
+    }
+
+    private JsonNode register(Map<String, Object> branch, long limitNanos) {
         try {
-            JsonNode response = registrar.register(branch, invitation.timeoutMs());
+            JsonNode response = registrar.register(branch, invitation.timeoutMs(), limitNanos);
             claimed = true;
             return response;
         } catch (AssentException e) {

@@ -4,8 +4,6 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
-import java.net.URLDecoder;
-import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
@@ -22,6 +20,9 @@ public final class Registrar {
     public static final String NOT_BEGUN = "false";
     public static final String BUSINESS_KEY = "businessKey";
 
+    /** The request takes as long as the client says. */
+    static final long NO_LIMIT = Long.MAX_VALUE;
+    static final String STEP_PATH = "/transaction/step";
     private static final String BEGUN = "true";
     private static final Set<String> LABELS = Set.of("owner", "businessType", BUSINESS_KEY);
 
@@ -40,6 +41,13 @@ public final class Registrar {
     private long knownSince = System.nanoTime();
     private boolean hasTried;
     private boolean hasRemoteWork;
+    /** Null unless the caller announces it. */
+    private CallerQuery query;
+    private boolean isQueryStored;
+    /** Whether a step, or a request that counts, has not confirmed the announcement. */
+    private boolean isUnconfirmed;
+    private boolean hasCountingRequest;
+    private boolean hasConfirms;
 
     Registrar(AssentClient client, String xid, String incarnation) {
         this.client = client;
@@ -87,16 +95,40 @@ public final class Registrar {
 
     /** Takes the labels from a request's {@code Assent-Begin}, which may be null. They are no reason to refuse it. */
     void parseLabels(String form) {
-        for (String field : form == null ? new String[0] : form.split("&")) {
-            String[] pair = field.split("=", 2);
-            try {
-                if (pair.length == 2 && LABELS.contains(pair[0])) {
-                    labels.put(pair[0], URLDecoder.decode(pair[1], StandardCharsets.UTF_8));
-                }
-            } catch (IllegalArgumentException e) {
-                ClusterTransaction.LOG.log(Level.DEBUG, "Assent-Begin is malformed", e);
-            }
-        }
+        labels.putAll(Forms.parse(form));
+        labels.keySet().retainAll(LABELS);
+    }
+
+    /** Call it before the first step or request. */
+    public void announce(CallerQuery announced) {
+        query = announced;
+    }
+
+    /** Null unless the caller announces it. */
+    public CallerQuery query() {
+        return query;
+    }
+
+    /** Whether the query is announced, and each step and each request that counts has confirmed that. */
+    public boolean isConfirmed() {
+        return query != null && !isUnconfirmed;
+    }
+
+    /** Whether a copy of a request may have begun the transaction, whatever its response has said. */
+    public boolean hasCountingRequest() {
+        return hasCountingRequest;
+    }
+
+    /** Whether a TCC step is known to have run, here or in a called service. */
+    public boolean hasConfirms() {
+        return hasConfirms;
+    }
+
+    /** A request counts. {@code announced} is its response's {@code Assent-Announced}, or null. */
+    public void recordCountingRequest(String announced, boolean hasRunTcc) {
+        hasCountingRequest = true;
+        isUnconfirmed |= query == null || !query.branch().equals(announced);
+        hasConfirms |= hasRunTcc;
     }
 
     /** The value of {@code Assent-Begin}, or null if a request needs none. */
@@ -110,8 +142,8 @@ public final class Registrar {
         return !hasWork && !mayHaveRegistered() ? NOT_BEGUN : incarnation.isEmpty() ? BEGUN : incarnation;
     }
 
-    /** {@code timeoutMs} applies if the branch begins the transaction. */
-    JsonNode register(Map<String, Object> branch, long timeoutMs) {
+    /** {@code timeoutMs} applies if the branch begins the transaction. The request takes {@code limitNanos} at most. */
+    JsonNode register(Map<String, Object> branch, long timeoutMs, long limitNanos) {
         Map<String, Object> fields = new HashMap<>(branch);
         fields.put("xid", xid);
         if (!incarnation.isEmpty()) {
@@ -120,14 +152,25 @@ public final class Registrar {
             fields.putAll(labels);
             fields.put("transactionTimeoutMs", timeoutMs);
         }
+        boolean isStep = branch.containsKey("step");
+        if (isStep && query != null && !isQueryStored) {
+            fields.putAll(query.describeAnnouncement());
+        }
         hasTried = true;
-        JsonNode response = client.post("/transaction/step", fields);
+        AssentClient limited = limitNanos == NO_LIMIT ? client : client.failFast(limitNanos);
+        JsonNode response = isStep ? limited.postShared(STEP_PATH, fields) : limited.post(STEP_PATH, fields);
+        if (isStep) {
+            isQueryStored = query != null && query.branch().equals(response.path("callerBranch").textValue());
+            isUnconfirmed |= !isQueryStored;
+            hasConfirms |= branch.containsKey("confirmUrl");
+        }
         if (isOnDemand) {
             recordBegin(response.path("incarnation").asText());
         }
         return response;
     }
 
+    /** {@code reported} is the incarnation, or empty. */
     private void recordBegin(String reported) {
         if (!incarnation.isEmpty() && !reported.isEmpty() && !incarnation.equals(reported)) {
             throw new AssentException("CONFLICT", "transaction " + xid + " has begun twice: all services must use the same "
@@ -157,11 +200,16 @@ public final class Registrar {
         String reported = begun != null ? begun : isKnown ? BEGUN : fetchBegun(hasRunStep);
         boolean hasWork = !reported.equals(NOT_BEGUN);
         if (hasWork) {
-            recordBegin(reported.equals(BEGUN) ? "" : reported);
             hasRemoteWork = true;
+            recordBegin(reported.equals(BEGUN) ? "" : reported);
         }
         unanswered.remove(id);
         return hasWork;
+    }
+
+    /** The cluster has the transaction, or may have it, although no response has said so. */
+    public void recordHiddenWork() {
+        hasRemoteWork = true;
     }
 
     private String fetchBegun(boolean mustExist) {
@@ -176,18 +224,18 @@ public final class Registrar {
     }
 
     /** Before a commit or vote: keeps the copies of failed requests from running a step. */
-    void claimIdleRequests(long timeoutMs) {
+    void claimIdleRequests(long timeoutMs, long limitNanos) {
         if (isKnown) {
-            idle.forEach(id -> register(Map.of("branch", id), timeoutMs));
+            idle.forEach(id -> register(Map.of("branch", id), timeoutMs, limitNanos));
             idle.clear();
         }
     }
 
     /** Before a rollback: begins the transaction if need be, so that a late step finds it ended. */
-    void claimUnansweredRequest(long timeoutMs) {
+    void claimUnansweredRequest(long timeoutMs, long limitNanos) {
         try {
             if (!isKnown && !unanswered.isEmpty()) {
-                register(Map.of("branch", unanswered.iterator().next()), timeoutMs);
+                register(Map.of("branch", unanswered.iterator().next()), timeoutMs, limitNanos);
             }
         } catch (AssentException e) { // mostly because that request has begun it
             ClusterTransaction.LOG.log(Level.DEBUG, "Cannot claim a request of " + xid, e);

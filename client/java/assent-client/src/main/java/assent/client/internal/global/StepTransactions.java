@@ -1,5 +1,6 @@
 package assent.client.internal.global;
 
+import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.Hmac;
@@ -11,6 +12,7 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiFunction;
 
@@ -37,8 +39,16 @@ public final class StepTransactions {
 
     /** The keys with which a step's callbacks may be signed. A new step uses the first. */
     public List<String> deriveKeys(String step, String branch) {
-        byte[] text = ("assent-step\n" + step + "\n" + branch).getBytes(StandardCharsets.UTF_8);
-        return keys.stream().map(key -> Hmac.compute(key, text)).toList();
+        return keys.stream().map(key -> deriveKey(key, step, branch)).toList();
+    }
+
+    static String deriveKey(byte[] key, String step, String branch) {
+        return Hmac.compute(key, ("assent-step\n" + step + "\n" + branch).getBytes(StandardCharsets.UTF_8));
+    }
+
+    /** The query for the caller's row with this branch. */
+    public CallerQuery describeQuery(String branch, String url, JsonNode payload) {
+        return new CallerQuery(keys.getFirst(), branch, url, payload, null);
     }
 
     /** The transaction rolls back, so no outcome is unknown. */
@@ -100,6 +110,11 @@ public final class StepTransactions {
             return level != null && level >= Connection.TRANSACTION_REPEATABLE_READ ? level : otherwise;
         }
 
+        /** The client for a request on which the step waits. */
+        public AssentClient limitClient() {
+            return cluster.limitClient();
+        }
+
         /** The remaining time of the transaction, rounded up. */
         public int countRemainingSeconds() {
             long seconds = TimeUnit.NANOSECONDS.toSeconds(cluster.remainingNanos()) + 1;
@@ -110,7 +125,7 @@ public final class StepTransactions {
         public String register(Map<String, Object> plan) {
             Map<String, Object> fields = new HashMap<>(plan);
             fields.putAll(Map.of("xid", cluster.xid(), "branch", branch, "step", step,
-                    "signingKey", deriveKeys(step, branch).get(0)));
+                    "signingKey", deriveKey(keys.getFirst(), step, branch)));
             try {
                 JsonNode response = isSimulated() ? post("/transaction/step", fields) : cluster.registerStep(fields);
                 owner = response.path("xid").asText();
@@ -132,14 +147,18 @@ public final class StepTransactions {
             cluster.children().recordVote(branch);
         }
 
-        /** The calling service learns of {@code detail}, but not of {@code cause}, which may be null. */
+        /** The calling application learns of {@code detail}, and operators of the message of {@code cause}. */
         public void fail(String detail, Throwable cause) {
+            if (owner != null) {
+                cluster.children().recordFailedStep(
+                        new FailedStep(branch, Objects.requireNonNullElse(cause.getMessage(), cause.getClass().getName())));
+            }
             transaction.markForRollback(new AssentException("CONFLICT", "the step " + step + " has failed" + detail, cause));
         }
 
         private JsonNode post(String path, Map<String, Object> fields) {
             return transaction.simulation() != null ? transaction.simulation().apply(path, fields)
-                    : engine.client().post(path, fields);
+                    : limitClient().post(path, fields);
         }
     }
 }
