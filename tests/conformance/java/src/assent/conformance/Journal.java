@@ -66,7 +66,7 @@ class Journal {
     private void runStep(Entry entry, String event) {
         report(entry, event);
         if (entry.fail) {
-            throw new IllegalStateException("the step fails");
+            throw new IllegalStateException("the step was told to fail");
         }
     }
 

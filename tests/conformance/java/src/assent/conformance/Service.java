@@ -3,12 +3,26 @@ package assent.conformance;
 import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
+import assent.client.Saga;
+import assent.client.Step;
 import assent.conformance.Journal.Entry;
+import assent.spring.Outbox;
+import assent.spring.steps.CurrentTransaction;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.node.MissingNode;
+import jakarta.servlet.http.HttpServletRequest;
+import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
+import java.util.HashMap;
 import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.annotation.Import;
@@ -16,6 +30,7 @@ import org.springframework.http.HttpStatus;
 import org.springframework.http.ResponseEntity;
 import org.springframework.http.client.JdkClientHttpRequestFactory;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
@@ -25,7 +40,7 @@ import org.springframework.web.client.RestClient;
 
 /** The service of the conformance suite, whose README.md specifies it. */
 @EnableAutoConfiguration
-@Import(Journal.class)
+@Import({Journal.class, SecondPass.class})
 @RestController
 class Service {
     private static final System.Logger LOG = System.getLogger("service");
@@ -35,17 +50,25 @@ class Service {
     private final TransactionTemplate transaction;
     private final AssentClient client;
     private final Guard guard;
+    private final Guard receiver;
+    private final Outbox outbox;
+    private final CurrentTransaction current;
     private final RestClient http;
+    private final Set<String> seenKeys = ConcurrentHashMap.newKeySet();
 
-    record Message(String id, Map<String, String> headers, String body) {
+    record Message(String id, Map<String, String> headers, String body, JsonNode actions, long keepSeconds) {
     }
 
-    Service(Journal journal, JdbcTemplate sql, TransactionTemplate transaction, AssentClient client, RestClient.Builder http) {
+    Service(Journal journal, JdbcTemplate sql, TransactionTemplate transaction, AssentClient client, RestClient.Builder http,
+            Outbox outbox, CurrentTransaction current) {
         this.journal = journal;
         this.sql = sql;
         this.transaction = transaction;
         this.client = client;
         this.guard = Guard.unsigned(sql.getDataSource());
+        this.receiver = Guard.receiving(sql.getDataSource(), client);
+        this.outbox = outbox;
+        this.current = current;
         this.http = http.requestFactory(
                 new JdkClientHttpRequestFactory(HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build())).build();
     }
@@ -65,22 +88,30 @@ class Service {
 
     @PostMapping("/order")
     Map<String, String> order(@RequestBody JsonNode order) {
+        Map<String, String> response = new HashMap<>(Map.of("outcome", "committed"));
+        TransactionTemplate timed = new TransactionTemplate(transaction.getTransactionManager());
+        if (order.has("timeoutMs")) {
+            timed.setTimeout(Math.ceilDiv(order.get("timeoutMs").asInt(), 1000));
+        }
         try {
-            transaction.executeWithoutResult(status -> {
+            timed.executeWithoutResult(status -> {
+                response.put("xid", current.xid());
                 journal.record(order.path("id").asText(), "order");
                 runActions(order.path("actions"));
             });
-            return Map.of("outcome", "committed");
         } catch (RuntimeException e) {
             LOG.log(System.Logger.Level.WARNING, e.toString());
-            return Map.of("outcome", e instanceof OutcomeUnknownException ? "unknown" : "rolled back");
+            response.put("outcome", e instanceof OutcomeUnknownException ? "unknown" : "rolled back");
         }
+        return response;
     }
 
-    @PostMapping("/work")
+    @PostMapping({"/work", "/work-twice"})
     ResponseEntity<Void> work(@RequestBody JsonNode work) {
         try {
-            runActions(work.path("actions"));
+            if (!work.hasNonNull("key") || seenKeys.add(work.get("key").asText())) {
+                runActions(work.path("actions"));
+            }
             return ResponseEntity.ok().build();
         } catch (RuntimeException e) {
             LOG.log(System.Logger.Level.WARNING, e.toString());
@@ -90,7 +121,24 @@ class Service {
 
     @PostMapping("/consume")
     void consume(@RequestBody Message message) throws SQLException {
-        guard.consumeMessage("journal", message.headers::get, (connection, call) -> journal.record(message.id, "consumed"));
+        Guard consumer = message.keepSeconds > 0 ? guard.keepMessages(Duration.ofSeconds(message.keepSeconds)) : guard;
+        consumer.consumeMessage("journal", message.headers::get, (connection, call) -> {
+            journal.record(message.id, "consumed");
+            runActions(message.actions == null ? MissingNode.getInstance() : message.actions);
+        });
+    }
+
+    @PostMapping("/receive")
+    ResponseEntity<Void> receive(HttpServletRequest request, @RequestBody byte[] body) throws IOException, SQLException {
+        JsonNode payload = new JsonMapper().readTree(body);
+        String target = request.getRequestURI() + (request.getQueryString() == null ? "" : "?" + request.getQueryString());
+        return ResponseEntity.status(receiver.handle("POST", target, request::getHeader, body, (connection, call) -> {
+            boolean undoes = call.op().equals("compensate");
+            if (!undoes && payload.path("fail").asBoolean()) {
+                throw new Guard.Refusal("the action fails");
+            }
+            journal.record(payload.path("id").asText(), undoes ? "unreceived" : "received");
+        })).build();
     }
 
     @PostMapping("/handle")
@@ -124,14 +172,42 @@ class Service {
             case "book" -> journal.book(entry);
             case "hold" -> journal.hold(entry);
             case "charge" -> journal.charge(entry);
-            case "call" -> http.post().uri(URI.create(url)).body(action).retrieve()
+            case "call" -> http.post().uri(URI.create(url)).body(action).headers(headers -> {
+                if (action.hasNonNull("key")) {
+                    headers.set("Idempotency-Key", action.get("key").asText());
+                }
+            }).retrieve()
                     .onStatus(status -> status != HttpStatus.OK, (request, response) -> {
                         throw new IllegalStateException("the status is " + response.getStatusCode());
                     }).toBodilessEntity();
             case "send" -> journal.send(url, entry.id(), "order");
             case "hook" -> http.get().uri(URI.create(url)).retrieve().toBodilessEntity();
             case "sql" -> sql.execute(action.path("sql").asText());
+            case "saga" -> startSaga(action.path("steps"));
+            case "savepoint" -> runUndone(action.path("actions"));
+            case "commit" -> sql.execute((Connection connection) -> {
+                connection.commit();
+                return null;
+            });
             default -> throw new IllegalStateException("the action fails");
         }
+    }
+
+    private void startSaga(JsonNode steps) {
+        Saga saga = client.saga(UUID.randomUUID().toString());
+        for (int i = 0; i < steps.size(); i++) {
+            String url = steps.get(i).path("url").asText();
+            saga.step(Step.of("step-" + i, url, steps.get(i).get("payload")).compensate(url));
+        }
+        outbox.startSaga(saga);
+    }
+
+    private void runUndone(JsonNode actions) {
+        TransactionTemplate nested = new TransactionTemplate(transaction.getTransactionManager());
+        nested.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
+        nested.executeWithoutResult(status -> {
+            runActions(actions);
+            status.setRollbackOnly();
+        });
     }
 }
