@@ -9,6 +9,7 @@ import json
 import re
 import subprocess
 import sys
+import time
 import tempfile
 from pathlib import Path
 
@@ -80,6 +81,18 @@ def check_queries(cluster, url):
         assert KEY not in json.dumps(cluster.call("GET", f"/transaction/{xid}"))
 
 
+def check_announced_queries(cluster, url):
+    """At the timeout, the query of a step is sent like that of a delegation."""
+    query = {"callerBranch": "row", "queryUrl": url, "querySigningKey": KEY, "queryPayload": [9]}
+    Service.status, Service.response = 200, b'{"step":"done"}'
+    xid = f"tx-{int(time.time()):08x}{'0' * 24}"
+    claim = {"xid": xid, "branch": "claim", "transactionTimeoutMs": 1, **query}
+    assert cluster.call("POST", "/transaction/step", claim)["callerBranch"] == "row"
+    assert cluster.call("GET", f"/transaction/status/{xid}?waitMs=60000")["status"] == "COMMITTED"
+    assert Service.calls[-1] == ("row", True, [9], Service.response), Service.calls[-1]
+    assert KEY not in json.dumps(cluster.call("GET", f"/transaction/{xid}"))
+
+
 class Receiver:
     calls = []
 
@@ -135,6 +148,7 @@ def main(build):
             check_senders(cluster, receiver.url)
             check_callbacks(cluster, f"{server.url}/assent/steps/reserve")
             check_queries(cluster, f"{server.url}/assent/steps/assent-caller")
+            check_announced_queries(cluster, f"{server.url}/assent/steps/assent-caller")
             for path in cluster.folder.rglob("*"):
                 assert not path.is_file() or KEY.encode() not in path.read_bytes(), f"{path} holds the key"
 
