@@ -2,6 +2,7 @@
 set(run ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/run.py ${CMAKE_BINARY_DIR} go java python typescript)
 add_test(NAME conformance_postgresql COMMAND ${run} --share 1 4 --tls)
 add_test(NAME conformance_mariadb COMMAND ${run} --share 3 4 --database mariadb)
+add_test(NAME conformance_stacks COMMAND ${run} --stack first)
 add_test(NAME go_typescript_libraries COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/libraries.py ${CMAKE_BINARY_DIR})
 add_test(NAME go_typescript_install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_from_git.sh)
 set_tests_properties(go_typescript_install PROPERTIES TIMEOUT 600 LABELS integration)
@@ -10,8 +11,8 @@ foreach(language go typescript)
         ${CMAKE_BINARY_DIR} docs/tutorial/steps-${language}.md)
 endforeach()
 # One at a time, because they share the folders into which the libraries are built.
-set_tests_properties(conformance_postgresql conformance_mariadb go_typescript_libraries go_tutorial typescript_tutorial
-    PROPERTIES TIMEOUT 1200 COST 60 LABELS integration SKIP_RETURN_CODE 77 RESOURCE_LOCK conformance)
+set_tests_properties(conformance_postgresql conformance_mariadb conformance_stacks go_typescript_libraries go_tutorial
+    typescript_tutorial PROPERTIES TIMEOUT 1200 COST 60 LABELS integration SKIP_RETURN_CODE 77 RESOURCE_LOCK conformance)
 set_property(TEST conformance_postgresql conformance_mariadb APPEND PROPERTY FIXTURES_REQUIRED java)
 
 add_test(NAME python_released COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/python/released.py ${CMAKE_BINARY_DIR})

@@ -14,6 +14,10 @@ def find_callbacks(service, id, name):
             if request.headers.get("assent-xid") == service.world.find_xid(id)]
 
 
+def operate(world, id, action):
+    world.call("POST", f"/transaction/{world.find_xid(id)}/{action}", {"by": "ann", "reason": "a customer has called"})
+
+
 def read_caller_states(shop, xid):
     return shop.execute(f"select state from assent_branch where xid = '{xid}' and branch like 'caller-%'").split()
 
@@ -93,6 +97,29 @@ def nobody_else_decides_while_the_query_fails(shop, id):
     with shop.gateway.intercept("/assent-caller", lambda request: Response(502), ALL), world.open_hook(try_to_decide) as hook:
         check(shop.order(id, step("book", id), hook), "committed")
         check_end(shop, id, "COMMITTED", ["order", "book"])
+
+
+@add_to(ALONE, in_stacks=False)
+def an_operator_rolls_back_unless_the_caller_has_committed(shop, id):
+    with shop.world.open_hook(lambda: (operate(shop.world, id, "back"), shop.world.await_end(id))) as hook:
+        check(shop.order(id, step("book", id), hook), "rolled back")
+    check_end(shop, id, "ROLLED_BACK", list_undone(id))
+    with shop.intercept_command(kept := draw_id(), "conclude", lambda request: None, ALL):
+        check(shop.order(kept, step("book", kept)), "committed")
+        until(lambda: shop.find_commands(kept, "conclude"), "the conclusion is lost")
+        operate(shop.world, kept, "back")
+        check_end(shop, kept, "COMMITTED", ["order", "book"])
+
+
+@add_to(ALONE, in_stacks=False)
+def a_suspended_transaction_keeps_its_conclusion(shop, id):
+    with shop.world.open_hook(lambda: operate(shop.world, id, "pause")) as hook:
+        check(shop.order(id, step("book", id), hook, timeoutMs=NEVER_MS), "committed")
+    until(lambda: "conclude" in shop.list_commands(id), "the conclusion arrives")
+    check(shop.world.read_state(id)["status"], "SUSPENDED")
+    operate(shop.world, id, "resume")
+    check_end(shop, id, "COMMITTED", ["order", "book"])
+    check(find_callbacks(shop, id, "assent-caller"), [])
 
 
 @add_to(ALONE)
@@ -219,12 +246,10 @@ def a_table_without_results_sends_them_to_the_cluster(shop, _, id):
 def check_failure(shop, id):
     """The steps `book` and `hold` have run, and the second has failed."""
     check_end(shop, id, "ROLLED_BACK", list_undone(id))
-    branch = next(one.json()["branch"] for one in shop.find_commands(id, "step") if one.json().get("step") == "hold")
-    rollback = shop.find_commands(id, "rollback")[0].json()
-    check(rollback["failedBranch"], branch)
-    assert "the step was told to fail" in rollback["failure"], rollback
-    for name, work in ("book", "undone"), ("hold", "none"):
-        check(find_callbacks(shop, id, name)[-1][1].headers.get("assent-work"), work)
+    book, hold = shop.world.call("GET", f"/transaction/{shop.world.find_xid(id)}")["branches"]
+    check((book["undo"], "failure" in book, hold["undo"]), ("UNDONE", False, "NO_WORK"))
+    assert "the step was told to fail" in hold["failure"], hold
+    assert 0 < book["ranUs"] <= hold["ranUs"], (book, hold)
 
 
 @add_to(ALONE)
