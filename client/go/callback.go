@@ -8,18 +8,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
-	"strconv"
-	"time"
 )
 
 const (
 	callbackPath     = "/assent/steps/"
 	maxCallbackBytes = 8 << 20
-	maxSignatureAge  = 5 * time.Minute
 )
-
-var signaturePattern = regexp.MustCompile(`^t=([0-9]{1,18}),(?:.*,)?v3=([0-9a-f]{64})`)
 
 // readID decodes the header of an xid or a branch.
 func readID(header http.Header, name string) string {
@@ -31,27 +25,17 @@ func readID(header http.Header, name string) string {
 	return header.Get(name)
 }
 
-// isSigned verifies the registered path, whatever a proxy has made of it. An operator may have corrected the URL to
-// another of the step's names, which keeps the key.
-func (s *Service[Tx]) isSigned(name string, names []string, header http.Header, body []byte) bool {
-	parts := signaturePattern.FindStringSubmatch(header.Get("Assent-Signature"))
-	base, err := parseBaseURL(s.config.URL)
-	if parts == nil || err != nil {
-		return false
-	}
-	sentMs, _ := strconv.ParseInt(parts[1], 10, 64)
-	if time.Since(time.UnixMilli(sentMs)).Abs() > maxSignatureAge {
-		return false
-	}
+// isCallbackSigned verifies the registered path, whatever a proxy has made of it. An operator may have corrected the
+// URL to another of the step's names, which keeps the key.
+func (s *Service[Tx]) isCallbackSigned(name string, names []string, r *http.Request, body []byte) bool {
+	var derived []string
 	for _, key := range s.config.Keys {
 		for _, registered := range names {
-			derived := deriveKey(key, registered, readID(header, "Assent-Branch"))
-			if isSameHash(signCallback(derived, parts[1], base.EscapedPath()+callbackPath+name, header, body), parts[2]) {
-				return true
-			}
+			derived = append(derived, deriveKey(key, registered, readID(r.Header, "Assent-Branch")))
 		}
 	}
-	return false
+	base, err := parseBaseURL(s.config.URL)
+	return err == nil && isSigned("Assent-Signature", derived, r, base.EscapedPath()+callbackPath+name, body)
 }
 
 func writeJSON(w http.ResponseWriter, status int, member, value string) {
@@ -70,7 +54,7 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 		names = declared.names
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallbackBytes))
-	if err != nil || !s.isSigned(name, names, r.Header, body) {
+	if err != nil || !s.isCallbackSigned(name, names, r, body) {
 		http.Error(w, "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY", http.StatusUnauthorized)
 		return
 	}
@@ -84,11 +68,16 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 	} else if declared == nil {
 		err = fmt.Errorf("assent: this service has no step %s: declare it, or list it in FormerNames", name)
 	} else {
-		err = s.runCallback(r.Context(), declared, op, key, body)
+		var hasUndone bool
+		if hasUndone, err = s.runCallback(r.Context(), declared, op, key, body); err == nil && hasUndone {
+			w.Header().Set("Assent-Work", "undone")
+		} else if err == nil && op == "cancel" {
+			w.Header().Set("Assent-Work", "none")
+		}
 	}
 	switch {
 	case err != nil: // an error of the application may contain business data
-		s.config.Log.Printf("assent: the %q of the step %s has failed for %q: %v", op, name, key.xid, err)
+		s.config.getLogger().ErrorContext(r.Context(), "assent: a callback has failed", "op", op, "step", name, "xid", key.xid, "error", err)
 		http.Error(w, fmt.Sprintf("the %s of the step %s has failed; see the service's log", op, name), http.StatusInternalServerError)
 	case isDone:
 		writeJSON(w, http.StatusOK, "step", "done")
@@ -113,49 +102,66 @@ func parseCallback(body []byte) (stored payload, result json.RawMessage, err err
 	return envelope.Payload, result, nil
 }
 
-func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op string, key rowKey, body []byte) error {
+// readStepResult returns the result that the step has left in its row.
+func (l *local[Tx]) readStepResult(ctx context.Context) (json.RawMessage, error) {
+	var stored storedResult
+	text, err := l.readResult(ctx)
+	if err == nil && text != nil {
+		err = json.Unmarshal(text, &stored)
+	}
+	if stored.Value == nil {
+		return nil, errors.Join(errors.New("assent: the step has committed, but neither this call nor its row has its result"), err)
+	}
+	return stored.Value, nil
+}
+
+// runCallback reports whether a compensation has committed, now or before.
+func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op string, key rowKey, body []byte) (hasUndone bool, err error) {
 	callback, role, state := declared.cancel, roleCompensation, stateCompensated
 	if op == "confirm" && declared.confirm != nil {
-		callback, role, state = declared.confirm, roleConfirm, stateConfirmed
+		callback, role, state = declared.confirm, roleOther, stateConfirmed
 	} else if op != "cancel" {
-		return errors.New("assent: the step has no such callback")
+		return false, errors.New("assent: the step has no such callback")
 	}
 	stored, result, err := parseCallback(body)
 	if err != nil {
-		return err
+		return false, err
 	}
-	return s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
-		l.role, l.row = role, key
-		found, err := l.put(ctx, key, row{state: stateBarred})
+	err = s.runLocal(ctx, localPlan{role, declared.isolation, key, row{state: stateBarred}}, func(ctx context.Context, l *local[Tx]) (err error) {
+		found := l.found.state
+		hasUndone = role == roleCompensation && (found == stateCompensated || found == stateDone || (found == stateNone && declared.alwaysCompensate))
 		switch {
-		case err != nil || found.state == state || (found.state == stateBarred && role == roleCompensation):
-			return err
-		case found.state == stateNone && role == roleCompensation:
+		case found == state || (found == stateBarred && role == roleCompensation):
+			return nil
+		case found == stateNone && role == roleCompensation:
 			if err := l.checkLocation(ctx, stored.location); err != nil || !declared.alwaysCompensate {
 				return err
 			}
-		case found.state != stateDone:
-			return fmt.Errorf("assent: the call contradicts the state %d of its guard row", found.state)
+		case found != stateDone:
+			return fmt.Errorf("assent: the call contradicts the state %d of its guard row", found)
 		case declared.keepsResult && result == nil:
-			return errors.New("assent: the step has committed, but this call does not have its result yet")
-		case role == roleConfirm:
-			if err := l.lockConfirms(ctx, key.xid); err != nil {
-				return err
-			}
+			result, err = l.readStepResult(ctx)
 		}
-		if err := l.set(ctx, key, row{state: -state}); err != nil {
+		if err == nil && state == stateConfirmed {
+			err = l.lockConfirms(ctx, key.xid)
+		}
+		if err == nil {
+			err = l.set(ctx, key, row{state: -state})
+		}
+		if err == nil {
+			err = callback(ctx, l.tx, stored.Argument, result, found == stateDone)
+		}
+		if err != nil {
 			return err
 		}
-		if err := callback(ctx, l.tx, stored.Argument, result, found.state == stateDone); err != nil {
-			return err
-		}
-		return l.finish(ctx, key, state)
+		return l.finish(ctx, state, nil)
 	})
+	return hasUndone, err
 }
 
 // lockConfirms makes the confirms of one transaction take turns, since the cluster may call them in parallel.
 func (l *local[Tx]) lockConfirms(ctx context.Context, xid string) (err error) {
-	if l.db.Dialect() == PostgreSQL {
+	if l.dialect == PostgreSQL {
 		_, err = l.exec(ctx, "select pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(?))", xid)
 	} else {
 		_, err = l.exec(ctx, putMySQL, xid, "!confirms", stateConfirmed, 0)

@@ -2,9 +2,10 @@ package assent
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
 	"net/http"
-	"net/url"
 	"time"
 )
 
@@ -14,169 +15,281 @@ const (
 	compensationWait = 5 * time.Second
 )
 
-// TransactionOption changes one call of Service.Transaction.
-type TransactionOption func(*transaction)
+// TransactionOption changes one call of Service.Transaction or Service.Consume.
+type TransactionOption func(*callerOptions)
 
-// BusinessKey sets the text by which operators find the transaction, such as the number of an order.
-func BusinessKey(key string) TransactionOption {
-	return func(t *transaction) { t.labels.Set("businessKey", key) }
+type callerOptions struct {
+	businessKey string
+	timeout     *time.Duration
+	isolation   sql.IsolationLevel
+	keepSeconds int64
 }
 
-// Timeout sets the time after which a transaction with steps is rolled back. By default that is a minute after
-// its first step.
+// BusinessKey sets the text by which operators find the transaction, such as the number of an order.
+func BusinessKey(key string) TransactionOption { return func(o *callerOptions) { o.businessKey = key } }
+
+// Timeout sets the time after which a transaction with steps is rolled back, and its requests are cancelled. By
+// default that is a minute after its first step.
 func Timeout(timeout time.Duration) TransactionOption {
-	return func(t *transaction) { t.deadline = time.Now().Add(timeout) }
+	return func(o *callerOptions) { o.timeout = &timeout }
+}
+
+// Isolation sets the isolation level of the caller's own database transaction.
+func Isolation(level sql.IsolationLevel) TransactionOption {
+	return func(o *callerOptions) { o.isolation = level }
+}
+
+func collectOptions(options []TransactionOption) (collected callerOptions) {
+	for _, option := range options {
+		option(&collected)
+	}
+	return collected
+}
+
+// caller is one call of Transaction or Consume.
+type caller[Tx any] struct {
+	*transaction
+	service *Service[Tx]
+	local   *local[Tx]
+	key     rowKey     // of the row that decides
+	table   guardTable // which holds that row
 }
 
 // Transaction runs work in a database transaction, whose commit decides all steps that work calls with its
 // context, here and in other services. Without a step it never contacts the cluster.
 //
-// If work or a step fails, the error matches that cause and ErrRolledBack. It matches ErrUnknown if the commit's
-// result cannot be determined, or if a service has responded without joining. In a transaction without steps, the
-// error of the commit is that of the driver.
+// If work, a step or the commit fails, the error is an *OutcomeError that matches the cause and ErrRolledBack. It
+// matches ErrUnknown instead if any work may have committed.
 func (s *Service[Tx]) Transaction(ctx context.Context, work func(context.Context, Tx) error, options ...TransactionOption) error {
-	if outer := findTransaction(ctx); (outer != nil && !outer.read().isEnded) || s.findLocal(ctx) != nil {
-		return errors.New("assent: Transaction cannot run within another transaction, a joined request, a step or a consumer")
+	if outer := findTransaction(ctx); outer != nil && !outer.read().isEnded {
+		return errors.New("assent: Transaction cannot run within another transaction or a joined request")
 	}
-	t := &transaction{cluster: s.chooseCluster(ctx), xid: drawID("tx-", 12), labels: url.Values{}, isDecidedByCaller: true}
-	if s.config.Application != "" {
-		t.labels.Set("owner", s.config.Application)
+	s.locateEarly(ctx)
+	return s.runCaller(ctx, collectOptions(options), localPlan{}, func(ctx context.Context, l *local[Tx]) error { return work(ctx, l.tx) })
+}
+
+func (s *Service[Tx]) makeCaller(ctx context.Context, options callerOptions) *caller[Tx] {
+	t := &transaction{cluster: s.chooseCluster(ctx), xid: drawID("tx-", 12), isDecidedByCaller: true,
+		labels: labels{Owner: s.config.Application, BusinessKey: options.businessKey}}
+	if options.timeout != nil {
+		t.deadline = time.Now().Add(*options.timeout)
 	}
-	for _, option := range options {
-		option(t)
+	c := &caller[Tx]{transaction: t, service: s, key: rowKey{t.xid, "caller-" + drawHex(8)}}
+	if table := s.guardTable.value.Load(); table != nil && s.isReachable.Load() && s.canDecide() {
+		c.table = *table
+		t.announcement = c.describeQuery()
 	}
-	tx, err := s.db.BeginCaller(ctx)
+	return c
+}
+
+func (c *caller[Tx]) describeQuery() *announcement {
+	s := c.service
+	return &announcement{c.key.branch, s.config.URL + callbackPath + callerName, s.makeSigningKey(callerName, c.key.branch), c.table.queryPayload}
+}
+
+func (s *Service[Tx]) runCaller(ctx context.Context, options callerOptions, plan localPlan, work func(context.Context, *local[Tx]) error) error {
+	if s.findLocal(ctx) != nil {
+		return errors.New("assent: a transaction cannot begin within another one, a step, a callback or a consumer")
+	}
+	s.activity.begin()
+	defer s.activity.end()
+	if s.isClosing.Load() {
+		return &OutcomeError{outcome: ErrRolledBack, cause: errors.New("the service is closed")}
+	}
+	c := s.makeCaller(ctx, options)
+	plan.role, plan.isolation = roleCaller, options.isolation
+	l, err := s.beginLocal(ctx, plan)
 	if err != nil {
-		return &outcomeError{ErrRolledBack, err}
+		return &OutcomeError{c.xid, ErrRolledBack, err}
 	}
-	l, hasReturned := &local[Tx]{db: s.db, tx: tx}, false
-	s.locals.Store(tx, l)
-	defer s.locals.Delete(tx)
+	c.local, c.monitor = l, l.monitor
 	defer func() {
-		if !hasReturned {
-			_ = s.rollBack(ctx, t, l, errors.New("the caller has panicked"))
+		if l.session != nil {
+			_ = c.rollBack(ctx, errPanic)
 		}
 	}()
-	err = s.runCaller(ctx, t, l, work)
-	hasReturned = true
-	if err != nil {
-		return s.rollBack(ctx, t, l, err)
+	err = work(&scope{ctx, c.transaction, l}, l)
+	if ended := c.close(err); err == nil {
+		err = ended.failure
 	}
-	if !t.read().mayHaveBegun {
-		return s.commitLocal(ctx, l)
+	if err = l.closeWork(ctx, err); err == nil {
+		err = c.prepareDecision(ctx)
 	}
-	return s.decide(ctx, t, l)
-}
-
-func (s *Service[Tx]) runCaller(ctx context.Context, t *transaction, l *local[Tx], work func(context.Context, Tx) error) error {
-	// After a deadlock, MySQL silently begins another transaction, which lacks the savepoint.
-	isMySQL := s.db.Dialect() == MySQL
-	if isMySQL {
-		if _, err := l.exec(ctx, "savepoint assent_caller"); err != nil {
-			return err
-		}
-	}
-	if err := work(context.WithValue(context.WithValue(ctx, transactionKey{}, t), localKey{}, l), l.tx); err != nil {
-		return err
-	}
-	ended := t.end(ctx)
-	if ended.failure != nil {
-		return ended.failure
-	}
-	if isMySQL && ended.mayHaveBegun {
-		if _, err := l.exec(ctx, "release savepoint assent_caller"); err != nil {
-			return err
-		}
-	}
-	return l.positionMessages(ctx)
-}
-
-// rollBack is for a transaction whose row cannot commit. If the cluster is not told, its timeout does the same.
-func (s *Service[Tx]) rollBack(ctx context.Context, t *transaction, l *local[Tx], cause error) error {
-	l.rollback(ctx)
-	ctx, cancel := detach(ctx)
-	defer cancel()
-	ended := t.update(func(p *progress) { p.fail(cause) })
-	if !ended.isEnded {
-		ended = t.end(ctx)
-	}
-	body, outcome := fields{"xid": t.xid, "reason": "the caller has failed"}, ErrRolledBack
-	if ended.isHeuristic {
-		body["outcome"], outcome = "HEURISTIC", ErrUnknown
-	}
-	if ended.mayHaveBegun {
-		err := t.cluster.send(ctx, http.MethodPost, "/transaction/rollback", compensationWait, body, nil)
-		if err != nil && !hasCode(err, "TXN_NOT_FOUND") {
-			s.config.Log.Printf("assent: the rollback of %s is left to the cluster: %v", t.xid, err)
-		}
-	}
-	return &outcomeError{outcome, cause}
-}
-
-// decide leaves the decision to the commit of a guard row. The row precedes the delegation, so that the cluster's
-// query waits for its lock.
-func (s *Service[Tx]) decide(ctx context.Context, t *transaction, l *local[Tx]) error {
-	key := rowKey{t.xid, "caller-" + drawHex(8)}
-	here, err := s.prepareCallbacks(ctx)
 	if err == nil {
-		_, err = l.put(ctx, key, row{state: stateDone})
+		err = ctx.Err()
 	}
 	if err != nil {
-		return s.rollBack(ctx, t, l, err)
+		return c.rollBack(ctx, err)
 	}
-	body := fields{"xid": key.xid, "branch": key.branch, "incarnation": t.read().incarnation, "payload": here,
-		"queryUrl": s.config.URL + callbackPath + callerName, "signingKey": s.makeSigningKey(callerName, key.branch)}
-	var delegation struct {
-		Status      string
-		HasConfirms bool
-	}
-	err = t.cluster.send(ctx, http.MethodPost, "/transaction/delegate", 0, body, &delegation)
-	if err == nil && delegation.Status != "PREPARING" {
-		err = errors.New("assent: the cluster has rolled the transaction back")
-	}
-	if err != nil {
-		l.rollback(ctx)
-		return s.concludeRollback(ctx, t, l, key, err)
-	}
-	if err := s.commitLocal(ctx, l); err != nil {
-		limited, cancel := detach(ctx)
-		defer cancel()
-		hasCommitted, unknown := s.queryCaller(limited, key, here)
-		if unknown != nil {
-			return &outcomeError{ErrUnknown, err}
-		} else if !hasCommitted {
-			return s.concludeRollback(ctx, t, l, key, err)
+	return c.commit(ctx)
+}
+
+// prepareDecision makes sure that the cluster will follow the local commit.
+func (c *caller[Tx]) prepareDecision(ctx context.Context) error {
+	known := c.claimRequests(ctx)
+	switch {
+	case known.failure != nil || !known.needsDecision:
+		return known.failure
+	case !known.hasBegun:
+		if hasRow, err := c.tryRow(ctx); !hasRow {
+			return err
+		}
+	case time.Now().After(known.deadline):
+		return errors.New("assent: the timeout of the transaction has passed")
+	default:
+		if err := c.insertRow(ctx, !known.needsDelegation); err != nil {
+			return err
 		}
 	}
-	if delegation.HasConfirms {
-		_ = conclude(ctx, t, key, true, confirmWait)
-	} else {
-		s.background.Go(func() { _ = conclude(ctx, t, key, true, 0) })
+	if known.needsDelegation {
+		return c.delegate(ctx)
 	}
 	return nil
 }
 
-// conclude may fail, since the cluster then queries the row.
-func conclude(ctx context.Context, t *transaction, key rowKey, hasCommitted bool, wait time.Duration) error {
-	ctx, cancel := detach(ctx)
-	defer cancel()
-	body := fields{"xid": key.xid, "branch": key.branch, "committed": hasCommitted}
-	return t.cluster.send(ctx, http.MethodPost, "/transaction/conclude", wait, body, nil)
+// insertRow precedes a delegation, so that the cluster's query waits for the row's lock.
+func (c *caller[Tx]) insertRow(ctx context.Context, mayTravelWithCommit bool) (err error) {
+	s, l := c.service, c.local
+	if c.announcement == nil {
+		if err = s.checkCallbacks(ctx); err == nil {
+			c.table, err = s.locate(ctx)
+		}
+	}
+	if err == nil {
+		err = l.runLast(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	l.last = &Statement{SQL: l.dialect.choose(decidePostgreSQL, decideMySQL), Args: []any{c.key.xid, c.key.branch, c.table.name}}
+	if mayTravelWithCommit {
+		return nil
+	}
+	return l.runLast(ctx)
 }
 
-func (s *Service[Tx]) concludeRollback(ctx context.Context, t *transaction, l *local[Tx], key rowKey, cause error) error {
-	if hasCode(conclude(ctx, t, key, false, compensationWait), "CONFLICT") { // the delegation has not arrived
-		return s.rollBack(ctx, t, l, cause)
+// tryRow does without a row if the transaction cannot have one, because it is read-only or has no service URL.
+func (c *caller[Tx]) tryRow(ctx context.Context) (hasRow bool, err error) {
+	l := c.local
+	if err := c.service.checkCallbacks(ctx); err != nil {
+		return false, c.proveAbsence(ctx, err)
 	}
-	return &outcomeError{ErrRolledBack, cause}
+	if err := l.runLast(ctx); err != nil {
+		return false, err
+	}
+	if _, err := l.exec(ctx, "savepoint assent_row"); err != nil {
+		return false, err
+	}
+	if err = c.insertRow(ctx, false); err == nil {
+		return true, nil
+	}
+	if _, lost := l.exec(ctx, "rollback to savepoint assent_row"); lost != nil {
+		return false, err
+	}
+	return false, c.proveAbsence(ctx, err)
+}
+
+// proveAbsence lets a caller without a row commit only if the cluster does not know its transaction.
+func (c *caller[Tx]) proveAbsence(ctx context.Context, cause error) error {
+	incarnation, err := c.askIncarnation(ctx)
+	if hasCode(err, "TXN_NOT_FOUND") {
+		c.update(func(p *progress) { p.needsDecision = false })
+		return nil
+	} else if err != nil {
+		return err
+	}
+	c.update(func(p *progress) { p.noteBegin(incarnation) })
+	return fmt.Errorf("assent: a called service has run a step, but this caller cannot decide it: %w", cause)
+}
+
+func (c *caller[Tx]) delegate(ctx context.Context) error {
+	query, known := c.describeQuery(), c.read()
+	body := fields{"xid": c.xid, "branch": query.Branch, "incarnation": known.incarnation,
+		"queryUrl": query.URL, "signingKey": query.SigningKey, "payload": query.Payload}
+	var delegation struct {
+		Status      string
+		HasConfirms bool
+	}
+	limited, cancel := c.limit(ctx)
+	defer cancel()
+	err := c.cluster.send(limited, request{method: http.MethodPost, path: "/transaction/delegate", body: body, data: &delegation, isUrgent: true})
+	if err == nil || hasCode(err, "TXN_NOT_FOUND") {
+		c.service.hastenProbe()
+	}
+	switch {
+	case hasCode(err, "TXN_NOT_FOUND") && !known.hasBegun:
+		return nil
+	case err != nil:
+		return err
+	case delegation.Status != "PREPARING":
+		return errors.New("assent: the cluster has rolled the transaction back")
+	}
+	c.update(func(p *progress) {
+		p.noteBegin("")
+		p.hasConfirms = p.hasConfirms || delegation.HasConfirms
+	})
+	return nil
+}
+
+func (c *caller[Tx]) commit(ctx context.Context) error {
+	s, known := c.service, c.read()
+	if err := s.commitLocal(ctx, c.local); err != nil {
+		if readSQLState(err) == nullViolation { // a restore may have replaced the table
+			s.guardTable.forget()
+		}
+		if errors.Is(err, ErrRolledBack) || errors.Is(err, errEnded) {
+			return c.rollBack(ctx, err)
+		}
+		if !known.needsDecision {
+			return &OutcomeError{c.xid, ErrUnknown, err}
+		}
+		limited, cancel := detach(ctx)
+		defer cancel()
+		if hasCommitted, unknown := s.queryCaller(limited, c.key, c.table.location); unknown != nil {
+			return &OutcomeError{c.xid, ErrUnknown, err}
+		} else if !hasCommitted {
+			return c.rollBack(ctx, err)
+		}
+	}
+	if known.hasBegun && known.hasConfirms {
+		c.cluster.conclude(ctx, c.key, confirmWait)
+	} else if known.hasBegun {
+		c.cluster.conclude(ctx, c.key, 0)
+	}
+	if known.hasBegun && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
+		s.background.start(func() { _, _ = s.recordCluster(s.life) }) // the next order and the pruning try again
+	}
+	return nil
+}
+
+// rollBack is for a transaction whose row cannot commit. If the cluster is not told, its timeout does the same.
+func (c *caller[Tx]) rollBack(ctx context.Context, cause error) error {
+	c.close(cause)
+	cause = c.service.rollBackLocal(ctx, c.local, cause)
+	ctx, cancel := detach(ctx)
+	defer cancel()
+	ended := c.claimRequests(ctx)
+	body, outcome := fields{"xid": c.xid, "reason": "the caller has failed", "callerBranch": c.key.branch}, ErrRolledBack
+	if ended.isHeuristic || errors.Is(cause, errEnded) {
+		body["outcome"], outcome = "HEURISTIC", ErrUnknown
+	}
+	if ended.failedBranch != "" {
+		body["failedBranch"], body["failure"] = ended.failedBranch, ended.failureMessage
+	}
+	if ended.mayHaveBegun {
+		err := c.cluster.send(ctx, request{method: http.MethodPost, path: "/transaction/rollback", wait: compensationWait, body: body, isUrgent: true})
+		if err != nil && !hasCode(err, "TXN_NOT_FOUND") {
+			c.service.config.getLogger().WarnContext(ctx, "assent: a rollback is left to the cluster", "xid", c.xid, "error", err)
+		}
+	}
+	return &OutcomeError{c.xid, outcome, cause}
 }
 
 // queryCaller finds the caller's row, or bars it.
 func (s *Service[Tx]) queryCaller(ctx context.Context, key rowKey, theirs location) (hasCommitted bool, err error) {
-	err = s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
-		found, err := l.put(ctx, key, row{state: stateBarred})
-		if hasCommitted = found.state == stateDone; err != nil || hasCommitted {
-			return err
+	err = s.runLocal(ctx, localPlan{key: key, initial: row{state: stateBarred}}, func(ctx context.Context, l *local[Tx]) error {
+		if hasCommitted = l.found.state == stateDone; hasCommitted {
+			return nil
 		}
 		return l.checkLocation(ctx, theirs)
 	})

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // startNode returns the URL of a node of that cluster, which passes API requests to serve.
@@ -130,8 +133,52 @@ func TestAnOutageIsRetryable(t *testing.T) {
 
 func TestARollbackHidesTheUnknownOutcomeOfItsRequest(t *testing.T) {
 	cause := &Error{Code: "UNKNOWN_OUTCOME"}
-	err := error(&outcomeError{ErrRolledBack, &outcomeError{ErrUnknown, cause}})
+	err := error(&OutcomeError{testXID, ErrRolledBack, &OutcomeError{"", ErrUnknown, cause}})
 	if !errors.Is(err, ErrRolledBack) || errors.Is(err, ErrUnknown) || !errors.Is(err, cause) || !hasCode(err, cause.Code) {
 		t.Error(err)
+	}
+}
+
+func TestARequestOnABrokenConnectionIsUnknown(t *testing.T) {
+	var requests atomic.Int32
+	node := startNode(t, "aa", func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) == 1 { // on the connection that has read the identity
+			panic(http.ErrAbortHandler)
+		}
+		refuseWith(401, "UNAUTHENTICATED")(w, r)
+	})
+	if err := post(context.Background(), t, Config{Endpoints: []string{node}}); !errors.Is(err, ErrUnknown) {
+		t.Error(err)
+	}
+}
+
+func TestAStepTriesEachNodeOnceWhileTheClusterIsDown(t *testing.T) {
+	var attempts atomic.Int32
+	refuse := func(w http.ResponseWriter, r *http.Request) {
+		attempts.Add(1)
+		refuseWith(503, "NO_LEADER")(w, r)
+	}
+	client, err := NewClient(Config{Endpoints: []string{startNode(t, "aa", refuse), startNode(t, "aa", refuse)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.outage.begins = time.Now()
+	err = client.send(context.Background(), request{method: http.MethodPost, path: stepPath, body: fields{}, isUrgent: true, isShared: true})
+	if !hasCode(err, "NO_LEADER") || attempts.Load() != 2 {
+		t.Error(attempts.Load(), err)
+	}
+}
+
+func TestPrintingShowsNoSecret(t *testing.T) {
+	config := Config{Endpoints: []string{}, Token: "secret", Keys: []string{testKey + "secret"}, Application: "shop"}
+	service, err := NewService(SQL(PostgreSQL, nil, nil), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "%v %+v %#v %+v %#v", service, service, service, service.Client, config)
+	slog.New(slog.NewJSONHandler(&text, nil)).Info("start", "config", config, "service", service)
+	if strings.Contains(text.String(), "secret") || !strings.Contains(text.String(), "shop") {
+		t.Error(text.String())
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"log"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"os"
@@ -32,8 +32,23 @@ type Config struct {
 	// InjectTrace sets the W3C headers of the context's trace. By default they are those of the request that
 	// Service.Handler is serving.
 	InjectTrace func(context.Context, http.Header)
-	// Log gets the failures of callbacks and of work in the background. By default it is the standard logger.
-	Log *log.Logger
+	// Logger gets the failures of callbacks and of work in the background. By default it is slog.Default().
+	Logger *slog.Logger
+}
+
+// Format prints the settings without the token and the keys.
+func (c Config) Format(state fmt.State, _ rune) {
+	fmt.Fprintf(state, "{Endpoints:%v Namespace:%s Application:%s URL:%s Resource:%s}", c.Endpoints, c.Namespace, c.Application, c.URL, c.Resource)
+}
+
+// LogValue is Format for log/slog.
+func (c Config) LogValue() slog.Value { return slog.StringValue(fmt.Sprint(c)) }
+
+func (c Config) getLogger() *slog.Logger {
+	if c.Logger != nil {
+		return c.Logger
+	}
+	return slog.Default()
 }
 
 func setFromEnvironment(field *string, names ...string) {
@@ -69,9 +84,6 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.InjectTrace == nil {
 		c.InjectTrace = injectReceivedTrace
-	}
-	if c.Log == nil {
-		c.Log = log.Default()
 	}
 	c.Keys = append([]string(nil), c.Keys...) // the caller's slice stays unchanged
 	for i, key := range c.Keys {

@@ -3,6 +3,7 @@ package assent
 import (
 	"context"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -11,14 +12,35 @@ import (
 type (
 	transactionKey struct{} // *transaction: the global one in which steps may run
 	localKey       struct{} // *local: the database transaction that the library has begun
+	joinKey        struct{} // *JoinedRequest: the request which is being served
 	traceKey       struct{} // http.Header: that of the request which is being served
 	clusterKey     struct{} // cluster: replaces the real one in CheckSteps
 )
 
-var traceHeaders = []string{"Traceparent", "Tracestate"}
+// scope is the context of the application's function. Its transaction is nil in a step or callback.
+type scope struct {
+	context.Context
+	transaction *transaction
+	local       any
+}
+
+func (s *scope) Value(key any) any {
+	switch key.(type) {
+	case transactionKey:
+		return s.transaction
+	case localKey:
+		return s.local
+	}
+	return s.Context.Value(key)
+}
+
+var traceHeaders = []string{"traceparent", "tracestate"}
 
 func injectReceivedTrace(ctx context.Context, header http.Header) {
-	received, _ := ctx.Value(traceKey{}).(http.Header)
+	received, ok := ctx.Value(traceKey{}).(http.Header)
+	if !ok {
+		return
+	}
 	for _, name := range traceHeaders {
 		if value := received.Get(name); value != "" {
 			header.Set(name, value)
@@ -26,16 +48,9 @@ func injectReceivedTrace(ctx context.Context, header http.Header) {
 	}
 }
 
-// detached keeps the values of a context, but not its end.
-type detached struct{ context.Context }
-
-func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
-func (detached) Done() <-chan struct{}       { return nil }
-func (detached) Err() error                  { return nil }
-
 // detach returns the context for a clean-up, which must also follow a cancellation.
 func detach(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(detached{ctx}, 2*requestTimeout)
+	return context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
 }
 
 // sleep returns false if the context ends first.
@@ -66,3 +81,45 @@ func (c *cached[T]) get(ctx context.Context, load func(context.Context) (T, erro
 }
 
 func (c *cached[T]) forget() { c.value.Store(nil) }
+
+// activity counts the work for which Close waits. Unlike a sync.WaitGroup, it lets work begin during the wait.
+type activity struct {
+	mu      sync.Mutex
+	running int
+	idle    chan struct{} // exists while somebody waits
+}
+
+func (a *activity) begin() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.running++
+}
+
+func (a *activity) end() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.running--; a.running == 0 && a.idle != nil {
+		close(a.idle)
+		a.idle = nil
+	}
+}
+
+func (a *activity) start(work func()) {
+	a.begin()
+	go func() {
+		defer a.end()
+		work()
+	}()
+}
+
+func (a *activity) wait() {
+	a.mu.Lock()
+	if a.running > 0 && a.idle == nil {
+		a.idle = make(chan struct{})
+	}
+	idle := a.idle
+	a.mu.Unlock()
+	if idle != nil {
+		<-idle
+	}
+}

@@ -3,7 +3,6 @@ package assent
 import (
 	"context"
 	"database/sql"
-	"errors"
 )
 
 // Dialect is the kind of a database server.
@@ -14,67 +13,56 @@ const (
 	MySQL              // also MariaDB
 )
 
-// Database adapts a driver whose transactions have the type Tx, whose values must be comparable and differ between
-// transactions. SQL and the package assentpgx provide one. Statements have the placeholders of the dialect.
+// choose returns the text for the dialect.
+func (d Dialect) choose(postgreSQL, mySQL string) string {
+	if d == PostgreSQL {
+		return postgreSQL
+	}
+	return mySQL
+}
+
+// Database adapts a driver or an ORM whose transactions have the type Tx. SQL and the packages assentpgx, assentgorm
+// and assentsqlx provide one, and AdaptSQL helps to write another.
 type Database[Tx any] interface {
 	Dialect() Dialect
-	// BeginCaller begins a transaction in the application's pool.
-	BeginCaller(ctx context.Context) (Tx, error)
-	// BeginStep begins one in another pool, because callers hold their connections while they wait for steps.
-	BeginStep(ctx context.Context) (Tx, error)
-	// Commit and Rollback release the connection, even if they fail.
-	Commit(ctx context.Context, tx Tx) error
-	Rollback(ctx context.Context, tx Tx)
-	// Exec returns the number of affected rows.
-	Exec(ctx context.Context, tx Tx, statement string, args ...any) (int64, error)
-	// Query calls read with the Scan function of each row.
-	Query(ctx context.Context, tx Tx, read func(scan func(...any) error) error, statement string, args ...any) error
+	// Begin returns the handle for the application, which must refuse a commit and every statement after the end,
+	// and the Session with which the library ends the transaction.
+	Begin(ctx context.Context, options BeginOptions) (Tx, Session, error)
+	// Unwrap returns comparable values, which are equal for all handles of one transaction and differ otherwise.
+	// The application may have begun tx.
+	Unwrap(tx Tx) Executor
 }
 
-type sqlDatabase struct {
-	dialect        Dialect
-	callers, steps *sql.DB
+// BeginOptions describe a transaction of the library.
+type BeginOptions struct {
+	// IsCaller selects the application's pool. All other transactions use a second one, because callers hold their
+	// connections while they wait for steps.
+	IsCaller  bool
+	Isolation sql.IsolationLevel
+	// First, unless it is nil, runs before Begin returns. It may travel with BEGIN.
+	First *Statement
+	// Monitor checks the application's statements. It is nil if there will be none.
+	Monitor *Monitor
 }
 
-// SQL adapts database/sql. Steps run in the second pool, which may be the first one if that has no limit.
-func SQL(dialect Dialect, callers, steps *sql.DB) Database[*sql.Tx] {
-	return sqlDatabase{dialect, callers, steps}
+// Statement is one of the library, with the placeholders of the dialect.
+type Statement struct {
+	SQL  string
+	Args []any
+	// Read is called with the Scan function of each row. It is nil if the rows do not matter.
+	Read func(scan func(...any) error) error
 }
 
-func (d sqlDatabase) Dialect() Dialect { return d.dialect }
-
-func (d sqlDatabase) BeginCaller(ctx context.Context) (*sql.Tx, error) {
-	return d.callers.BeginTx(ctx, nil)
+// Executor runs statements in one transaction.
+type Executor interface {
+	// Run returns the number of affected rows if the statement has no Read.
+	Run(ctx context.Context, statement Statement) (int64, error)
 }
 
-func (d sqlDatabase) BeginStep(ctx context.Context) (*sql.Tx, error) {
-	if d.steps == d.callers && d.steps.Stats().MaxOpenConnections > 0 {
-		return nil, errors.New("assent: callers could hold every connection of a limited pool: give SQL a second pool for steps")
-	}
-	return d.steps.BeginTx(ctx, nil)
-}
-
-func (sqlDatabase) Commit(_ context.Context, tx *sql.Tx) error { return tx.Commit() }
-func (sqlDatabase) Rollback(_ context.Context, tx *sql.Tx)     { _ = tx.Rollback() }
-
-func (sqlDatabase) Exec(ctx context.Context, tx *sql.Tx, statement string, args ...any) (int64, error) {
-	result, err := tx.ExecContext(ctx, statement, args...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
-}
-
-func (sqlDatabase) Query(ctx context.Context, tx *sql.Tx, read func(func(...any) error) error, statement string, args ...any) error {
-	rows, err := tx.QueryContext(ctx, statement, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := read(rows.Scan); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
+// Session ends a transaction. Both methods release the connection, even if they fail.
+type Session interface {
+	// Commit first runs last, unless that is nil, and rolls back if it fails. The error matches ErrRolledBack if the
+	// transaction has certainly not committed.
+	Commit(ctx context.Context, last *Statement) error
+	Rollback(ctx context.Context)
 }

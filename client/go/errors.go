@@ -12,7 +12,7 @@ var (
 	ErrUnknown = errors.New("assent: the outcome is unknown")
 	// ErrNoTransaction reports a step that was called without the context of a transaction or a joined request.
 	ErrNoTransaction = errors.New("assent: a step needs the context of Transaction or of a joined request")
-	// ErrRefused is what the action of HandleStep returns, or wraps, to decline its step.
+	// ErrRefused is what the action of HandleStep or Receive returns, or wraps, to decline its step.
 	ErrRefused = errors.New("refused")
 )
 
@@ -33,16 +33,32 @@ func hasCode(err error, code string) bool {
 	return ok && refusal.Code == code
 }
 
-// outcomeError matches its outcome and its cause. The outcome of the cause, such as that of a single request,
-// does not show through.
-type outcomeError struct{ outcome, cause error }
+// OutcomeError matches its cause, and either ErrRolledBack or ErrUnknown. The outcome of the cause, such as that of
+// a single request, does not show through.
+type OutcomeError struct {
+	// XID is that of the transaction, if the error concerns one.
+	XID            string
+	outcome, cause error
+}
 
-func (e *outcomeError) Error() string      { return fmt.Sprintf("%v: %v", e.outcome, e.cause) }
-func (e *outcomeError) As(target any) bool { return errors.As(e.cause, target) }
+func (e *OutcomeError) Error() string {
+	if e.outcome == ErrUnknown && e.XID != "" {
+		return fmt.Sprintf("%v: %s: %v", e.outcome, e.XID, e.cause)
+	}
+	return fmt.Sprintf("%v: %v", e.outcome, e.cause)
+}
 
-func (e *outcomeError) Is(target error) bool {
+func (e *OutcomeError) As(target any) bool { return errors.As(e.cause, target) }
+
+func (e *OutcomeError) Is(target error) bool {
 	if target == ErrRolledBack || target == ErrUnknown {
 		return target == e.outcome
 	}
 	return errors.Is(e.cause, target)
 }
+
+// rolledBackError is the cause of a commit that has certainly failed.
+type rolledBackError struct{ error }
+
+func (e rolledBackError) Unwrap() error        { return e.error }
+func (e rolledBackError) Is(target error) bool { return target == ErrRolledBack }

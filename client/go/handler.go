@@ -2,28 +2,11 @@ package assent
 
 import (
 	"context"
-	"errors"
+	"maps"
 	"net/http"
-	"net/url"
 	"path"
-	"regexp"
-	"strconv"
 	"strings"
-	"time"
 )
-
-const (
-	transactionHeader = "Assent-Transaction"
-	deciderHeader     = "Assent-Decided-By"
-	beginHeader       = "Assent-Begin"
-	voteHeader        = "Assent-Vote"
-	begunHeader       = "Assent-Begun"
-	ranStepHeader     = "Assent-Ran-Step"
-	refusalHeader     = "Assent-Refusal"
-)
-
-var invitationPattern = regexp.MustCompile(`^(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),` +
-	`incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8})),v1=([0-9a-f]{64})$`)
 
 // Handler serves the callbacks of the service's steps, and lets the requests for next join their callers'
 // transactions. Put it outside the application's authentication, because callbacks are signed instead.
@@ -38,127 +21,160 @@ func (s *Service[Tx]) Handler(next http.Handler) http.Handler {
 			s.serveCallback(w, r, name)
 		} else if r.Header.Get(transactionHeader) == "" {
 			next.ServeHTTP(w, r)
-		} else if t, status, err := s.join(r); err != nil {
-			w.Header().Set(refusalHeader, err.Error())
-			http.Error(w, err.Error(), status)
+		} else if joined, refusal := s.join(r.Context(), r.Header, s.listRequestLines(r)); refusal != nil {
+			w.Header().Set(refusalHeader, refusal.Message)
+			http.Error(w, refusal.Message, refusal.Status)
+		} else if joined == nil {
+			next.ServeHTTP(w, r)
 		} else {
-			voter := &votingWriter{ResponseWriter: w, ctx: r.Context(), t: t}
-			next.ServeHTTP(voter, r.WithContext(context.WithValue(r.Context(), transactionKey{}, t)))
-			voter.writeDefaultStatus()
+			defer joined.Close()
+			voter := &votingWriter{ResponseWriter: w, joined: joined, style: findStyle(r.Header)}
+			joined.acceptsInterceptor = voter.style != statusInHeader
+			next.ServeHTTP(voter, r.WithContext(joined.Context))
+			voter.finish()
 		}
 	})
 }
 
-// isInvited also tries the path of the service's URL before the target, because a proxy may have removed it.
-func (s *Service[Tx]) isInvited(r *http.Request, invitation, hash string) bool {
-	targets := []string{r.RequestURI}
-	if base, err := parseBaseURL(s.config.URL); err == nil && base.Path != "" {
-		targets = append(targets, base.EscapedPath()+r.RequestURI)
+// listTargets also has the path of the service's URL before the target, because a proxy may have removed it.
+func (c *Client) listTargets(r *http.Request) []string {
+	if base, err := parseBaseURL(c.config.URL); err == nil && base.Path != "" {
+		return []string{r.RequestURI, base.EscapedPath() + r.RequestURI}
 	}
-	for _, key := range s.config.Keys {
-		for _, target := range targets {
-			if isSameHash(signRequest(key, invitation, r.Method, target), hash) {
-				return true
-			}
-		}
-	}
-	return false
+	return []string{r.RequestURI}
 }
 
-func (s *Service[Tx]) join(r *http.Request) (t *transaction, status int, err error) {
-	parts := invitationPattern.FindStringSubmatch(r.Header.Get(transactionHeader))
-	if parts == nil {
-		return nil, http.StatusBadRequest, errors.New("the header Assent-Transaction is malformed")
+func (c *Client) listRequestLines(r *http.Request) (lines []requestLine) {
+	for _, target := range c.listTargets(r) {
+		lines = append(lines, requestLine{r.Method, target})
 	}
-	if !s.isInvited(r, parts[1], parts[6]) {
-		return nil, http.StatusForbidden, errors.New("the signature of Assent-Transaction does not match: " +
-			"check ASSENT_PROPAGATION_KEY, and that no proxy rewrites the path")
+	// An interceptor signs the name of the procedure, wherever that is mounted, and also if Connect uses GET.
+	if findStyle(r.Header) != statusInHeader || r.Header.Get("Connect-Protocol-Version") != "" || strings.Contains(r.URL.RawQuery, "connect=v1") {
+		service, procedure := path.Split(r.URL.Path)
+		lines = append(lines, requestLine{http.MethodPost, "/" + path.Base(service) + "/" + procedure})
 	}
-	if theirs := r.Header.Get(clusterHeader); theirs != "" {
-		if ours, err := s.identity.get(r.Context(), s.askIdentity); err == nil && ours != theirs {
-			return nil, http.StatusConflict, errors.New("the caller uses another cluster than this service's " + ours)
-		}
+	return lines
+}
+
+// style says where a protocol has the status that its client gets.
+type style int
+
+const (
+	statusInHeader  style = iota
+	statusInTrailer       // gRPC
+	statusInBody          // gRPC-Web, and the streams of Connect
+)
+
+func findStyle(request http.Header) style {
+	switch kind := request.Get("Content-Type"); {
+	case strings.HasPrefix(kind, "application/grpc-web") || strings.HasPrefix(kind, "application/connect+"):
+		return statusInBody
+	case strings.HasPrefix(kind, "application/grpc"):
+		return statusInTrailer
 	}
-	t = &transaction{cluster: s.Client, requestID: parts[2], isDecidedByCaller: r.Header.Get(deciderHeader) == "caller"}
-	if t.xid, err = url.PathUnescape(parts[3]); err != nil {
-		return nil, http.StatusBadRequest, errors.New("the parent in Assent-Transaction is not percent-encoded")
+	return statusInHeader
+}
+
+// translateGRPCStatus returns the status of HTTP that counts for the vote.
+func translateGRPCStatus(code string) int {
+	switch code {
+	case "0":
+		return http.StatusOK
+	case "5":
+		return http.StatusNotFound
 	}
-	remainingMs, _ := strconv.Atoi(parts[5])
-	t.incarnation, t.deadline = parts[4], time.Now().Add(time.Duration(remainingMs)*time.Millisecond)
-	t.labels, _ = url.ParseQuery(r.Header.Get(beginHeader))
-	return t, 0, nil
+	return http.StatusInternalServerError
 }
 
 // votingWriter adds the vote to the response of a joined request.
 type votingWriter struct {
 	http.ResponseWriter
-	ctx        context.Context
-	t          *transaction
+	joined     *JoinedRequest
+	style      style
+	hasVoted   bool
 	hasStatus  bool
 	isReplaced bool // by an error, so the handler's body is dropped
+}
+
+// vote sets the headers for that status.
+func (w *votingWriter) vote(status int) *Refusal {
+	header := w.Header()
+	if !w.hasVoted {
+		w.hasVoted = true
+		w.joined.readForwarded(status, header)
+	}
+	isUnreadable := w.style != statusInHeader && isSuccess(status) && w.joined.t.read().mayHaveBegun
+	if isUnreadable {
+		status = http.StatusInternalServerError
+	}
+	vote, refusal := w.joined.Vote(status)
+	for _, name := range responseHeaders {
+		delete(header, name)
+	}
+	if maps.Copy(header, vote); isUnreadable {
+		header.Set(refusalHeader, "the status of this protocol is in its body, so its steps need the library's interceptor")
+	}
+	return refusal
 }
 
 func (w *votingWriter) WriteHeader(status int) {
 	if w.hasStatus {
 		return
 	}
-	if status < http.StatusOK {
-		w.ResponseWriter.WriteHeader(status)
-		return
-	}
-	w.hasStatus = true
-	ended, header := w.t.end(w.ctx), w.Header()
-	if ended.failure != nil { // a step that has failed before its registration also prevents the caller's commit
-		ended.mayHaveBegun = true
-	}
-	isSuccess := status < 300 || status == http.StatusSeeOther || status == http.StatusNotModified
-	header.Set(begunHeader, strconv.FormatBool(ended.mayHaveBegun))
-	if ended.mayHaveBegun && ended.incarnation != "" {
-		header.Set(begunHeader, ended.incarnation)
-	}
-	switch {
-	case ended.isHeuristic:
-		header.Set(voteHeader, w.t.requestID+"=heuristic")
-	case isSuccess && ended.failure == nil:
-		header.Set(voteHeader, w.t.requestID+"=commit")
-		if ended.hasRunStep {
-			header.Set(ranStepHeader, "true")
+	w.hasStatus = status >= http.StatusOK
+	if w.hasStatus && !w.joined.hasInterceptor && (w.style != statusInTrailer || status != http.StatusOK) {
+		if refusal := w.vote(status); refusal != nil {
+			w.isReplaced = true
+			w.Header().Del("Content-Length")
+			w.Header().Del("Content-Encoding")
+			http.Error(w.ResponseWriter, refusal.Message, refusal.Status)
+			return
 		}
-	case status == http.StatusNotFound && !ended.mayHaveBegun:
-		header.Set(voteHeader, w.t.requestID+"=empty")
 	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+// finish follows the handler. If that has written nothing, a framework around this middleware may still write a
+// status, as Echo does for an error. So the vote is only prepared for the default status.
+func (w *votingWriter) finish() {
 	switch {
-	case ended.isRepeated:
-		w.replace(http.StatusConflict, "this request has been delivered before: repeat the caller's transaction instead")
-	case isSuccess && ended.failure != nil:
-		w.replace(http.StatusInternalServerError, "a step or a further request has failed, or is still running")
-	default:
-		w.ResponseWriter.WriteHeader(status)
+	case w.joined.hasInterceptor:
+	case w.style == statusInTrailer && !w.hasVoted:
+		w.voteInTrailers()
+	case !w.hasStatus:
+		_, isWrapped := w.ResponseWriter.(interface{ Unwrap() http.ResponseWriter })
+		if w.vote(http.StatusOK) != nil && !isWrapped {
+			w.WriteHeader(http.StatusOK)
+		}
 	}
 }
 
-func (w *votingWriter) replace(status int, refusal string) {
-	w.isReplaced = true
-	w.Header().Del("Content-Length")
-	w.Header().Del("Content-Encoding")
-	w.Header().Set(refusalHeader, refusal)
-	http.Error(w.ResponseWriter, refusal, status)
+func (w *votingWriter) voteInTrailers() {
+	header, prefix := w.Header(), http.TrailerPrefix
+	if header.Get("Grpc-Status") != "" { // declared as a trailer, or sent without a body
+		prefix = ""
+	}
+	vote, refusal := w.joined.Vote(translateGRPCStatus(header.Get(prefix + "Grpc-Status")))
+	if refusal != nil {
+		const aborted = "10"
+		header.Set(prefix+"Grpc-Status", aborted)
+		header.Set(prefix+"Grpc-Message", refusal.Message)
+	}
+	for name, values := range vote {
+		header[http.TrailerPrefix+name] = values
+	}
 }
-
-func (w *votingWriter) writeDefaultStatus() { w.WriteHeader(http.StatusOK) }
 
 func (w *votingWriter) Write(data []byte) (int, error) {
-	if w.writeDefaultStatus(); w.isReplaced {
+	if w.WriteHeader(http.StatusOK); w.isReplaced {
 		return len(data), nil
 	}
 	return w.ResponseWriter.Write(data)
 }
 
 func (w *votingWriter) Flush() {
-	w.writeDefaultStatus()
-	if flusher, ok := w.ResponseWriter.(http.Flusher); ok {
-		flusher.Flush()
-	}
+	w.WriteHeader(http.StatusOK)
+	_ = http.NewResponseController(w.ResponseWriter).Flush()
 }
 
 // Unwrap is for http.ResponseController.

@@ -2,38 +2,52 @@ package assent
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"strconv"
 	"strings"
 	"sync"
 )
 
-// local is a database transaction, with what the outbox must know about it.
+// local is a database transaction, with what the guard and the outbox must know about it.
 type local[Tx any] struct {
-	db           Database[Tx]
-	tx           Tx
-	isInStepPool bool
-	isEnded      bool
-	role         role
-	row          rowKey // of a step or callback
+	tx       Tx
+	dialect  Dialect
+	executor Executor
+	session  Session  // nil if the application has begun the transaction, and after the end
+	monitor  *Monitor // nil if the application runs nothing in it
+	localPlan
+	found row        // what the put of the plan has found
+	last  *Statement // travels with the commit
 
-	mu       sync.Mutex
+	mu       sync.Mutex // held during a send
+	isEnding bool
 	hasSent  bool
 	table    string   // of the outbox
 	sentRows []string // the xids of the messages that need a position before the commit
 }
 
+// localPlan describes a transaction that the library begins.
+type localPlan struct {
+	role      role
+	isolation sql.IsolationLevel
+	key       rowKey // unless it is empty, the transaction begins with the put of this row
+	initial   row
+}
+
 type role int
 
 const (
-	roleOther role = iota
+	roleLibrary role = iota // the application runs nothing in it
+	roleCaller              // also a consumer
 	roleStep
-	roleConfirm
 	roleCompensation
+	roleOther
 )
 
 // adapt replaces each ? by the dialect's placeholder.
 func (l *local[Tx]) adapt(statement string) string {
-	if l.db.Dialect() != PostgreSQL {
+	if l.dialect != PostgreSQL {
 		return statement
 	}
 	parts := strings.Split(statement, "?")
@@ -43,16 +57,25 @@ func (l *local[Tx]) adapt(statement string) string {
 	return strings.Join(parts, "")
 }
 
-// choose returns the text for the dialect.
-func (l *local[Tx]) choose(postgreSQL, mySQL string) string {
-	if l.db.Dialect() == PostgreSQL {
-		return postgreSQL
-	}
-	return mySQL
+func (l *local[Tx]) exec(ctx context.Context, statement string, args ...any) (int64, error) {
+	return l.executor.Run(ctx, Statement{SQL: l.adapt(statement), Args: args})
 }
 
-func (l *local[Tx]) exec(ctx context.Context, statement string, args ...any) (int64, error) {
-	return l.db.Exec(ctx, l.tx, l.adapt(statement), args...)
+// runLast runs the statement that would travel with the commit.
+func (l *local[Tx]) runLast(ctx context.Context) (err error) {
+	if last := l.last; last != nil {
+		l.last = nil
+		_, err = l.executor.Run(ctx, *last)
+	}
+	return l.explainLast(err)
+}
+
+// explainLast recognizes a guard row that has gone, which on PostgreSQL only the application can cause.
+func (l *local[Tx]) explainLast(err error) error {
+	if err != nil && l.key.xid != "" && readSQLState(err) == divisionByZero {
+		return l.monitor.NoteEnd()
+	}
+	return err
 }
 
 // readRow scans the only row into columns, and reports whether there is one.
@@ -61,56 +84,120 @@ func (l *local[Tx]) readRow(ctx context.Context, columns []any, statement string
 		found = true
 		return scan(columns...)
 	}
-	err = l.db.Query(ctx, l.tx, read, l.adapt(statement), args...)
+	_, err = l.executor.Run(ctx, Statement{l.adapt(statement), args, read})
 	return found, err
 }
 
 // findLocal returns the open transaction in whose function the context was given.
 func (s *Service[Tx]) findLocal(ctx context.Context) *local[Tx] {
 	if l, ok := ctx.Value(localKey{}).(*local[Tx]); ok {
-		if _, isOpen := s.locals.Load(l.tx); isOpen {
+		if _, isOpen := s.locals.Load(l.executor); isOpen {
 			return l
 		}
 	}
 	return nil
 }
 
-// rollback does nothing after a commit.
-func (l *local[Tx]) rollback(ctx context.Context) {
-	if l.isEnded {
-		return
+// beginLocal must be followed by rollBackLocal, unless it fails.
+func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan) (_ *local[Tx], err error) {
+	l := &local[Tx]{dialect: s.db.Dialect(), localPlan: plan}
+	if plan.role != roleLibrary {
+		l.monitor = &Monitor{dialect: l.dialect}
 	}
-	l.isEnded = true
-	ctx, cancel := detach(ctx)
-	defer cancel()
-	l.db.Rollback(ctx, l.tx)
+	options := BeginOptions{IsCaller: plan.role == roleCaller, Isolation: plan.isolation, Monitor: l.monitor}
+	var first putResult
+	if plan.key.xid != "" && l.dialect == PostgreSQL {
+		options.First = new(first.makeStatement(plan.key, plan.initial))
+	}
+	if l.tx, l.session, err = s.db.Begin(ctx, options); err != nil {
+		return nil, err
+	}
+	l.executor = s.db.Unwrap(l.tx)
+	s.locals.Store(l.executor, l)
+	if l.dialect == MySQL && l.monitor != nil { // after a deadlock, MySQL silently begins a transaction that lacks it
+		_, err = l.exec(ctx, "savepoint assent_begin")
+	}
+	if options.First != nil {
+		l.found, err = first.interpret(plan.key)
+	} else if err == nil && plan.key.xid != "" {
+		l.found, err = l.put(ctx, plan.key, plan.initial)
+	}
+	if err != nil {
+		return nil, s.rollBackLocal(ctx, l, err)
+	}
+	return l, nil
 }
 
-// runLocal runs work in a transaction of the pool for steps, and commits unless it fails. The work's context is
-// outside any global transaction, so it never waits for a second connection of that pool.
-func (s *Service[Tx]) runLocal(ctx context.Context, work func(context.Context, *local[Tx]) error) error {
-	tx, err := s.db.BeginStep(ctx)
+// checkContinuity fails unless the database is still in the transaction that the library has begun.
+func (l *local[Tx]) checkContinuity(ctx context.Context, isSuspect bool) error {
+	_, err := l.exec(ctx, l.dialect.choose("savepoint assent_end", "release savepoint assent_begin"))
+	const noTransaction = "25P01"
+	if err != nil && isSuspect && (l.dialect == MySQL || readSQLState(err) == noTransaction) {
+		return l.monitor.NoteEnd()
+	}
+	return err
+}
+
+// closeWork follows the application's function, whose error it takes. It returns nil if the transaction may commit.
+func (l *local[Tx]) closeWork(ctx context.Context, err error) error {
+	if !l.mu.TryLock() {
+		return errors.Join(err, errors.New("assent: a Send is still running at the end of its transaction"))
+	}
+	l.isEnding = true
+	l.mu.Unlock()
+	isSuspect, failure := l.monitor.read()
+	if err == nil {
+		err = failure
+	}
+	// In other roles, the last statement of the guard notices a deadlock.
+	if isSuspect || (err == nil && l.dialect == MySQL && l.role == roleCaller) {
+		if lost := l.checkContinuity(ctx, isSuspect); err == nil {
+			err = lost
+		}
+	}
 	if err != nil {
 		return err
 	}
-	l := &local[Tx]{db: s.db, tx: tx, isInStepPool: true}
-	s.locals.Store(tx, l)
-	defer s.locals.Delete(tx)
-	defer l.rollback(ctx)
-	inner := context.WithValue(context.WithValue(ctx, transactionKey{}, nil), localKey{}, l)
-	if err := work(inner, l); err != nil {
-		return err
+	return l.positionMessages(ctx)
+}
+
+// rollBackLocal does nothing after a commit. It returns the cause, which matches errEnded if work may have committed.
+func (s *Service[Tx]) rollBackLocal(ctx context.Context, l *local[Tx], cause error) error {
+	if session := l.session; session != nil {
+		l.session = nil
+		ctx, cancel := detach(ctx)
+		defer cancel()
+		session.Rollback(ctx)
+		s.locals.Delete(l.executor)
 	}
-	if err := l.positionMessages(ctx); err != nil {
-		return err
+	if _, failure := l.monitor.read(); failure == errEnded && !errors.Is(cause, errEnded) {
+		return errors.Join(errEnded, cause)
 	}
-	return s.commitLocal(ctx, l)
+	return cause
 }
 
 func (s *Service[Tx]) commitLocal(ctx context.Context, l *local[Tx]) error {
 	if l.hasSent {
 		defer s.notifyLeader()
 	}
-	l.isEnded = true
-	return s.db.Commit(ctx, l.tx)
+	session := l.session
+	l.session = nil
+	defer s.locals.Delete(l.executor)
+	return l.explainLast(session.Commit(ctx, l.last))
+}
+
+// runLocal runs work in a transaction of the pool for steps, and commits unless it fails. The work's context is
+// outside any global transaction, so it never waits for a second connection of that pool.
+func (s *Service[Tx]) runLocal(ctx context.Context, plan localPlan, work func(context.Context, *local[Tx]) error) (err error) {
+	s.activity.begin()
+	defer s.activity.end()
+	l, err := s.beginLocal(ctx, plan)
+	if err != nil {
+		return err
+	}
+	defer func() { err = s.rollBackLocal(ctx, l, err) }()
+	if err := l.closeWork(ctx, work(&scope{ctx, nil, l}, l)); err != nil {
+		return err
+	}
+	return s.commitLocal(ctx, l)
 }

@@ -1,6 +1,7 @@
 package assent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -8,12 +9,12 @@ import (
 )
 
 const (
-	probeName     = "assent-probe"
-	firstDelay    = 3 * time.Second
-	probeAttempts = 6
-	probePause    = 10 * time.Second
-	prunePause    = time.Hour
-	prunePageRows = 500
+	probeName       = "assent-probe"
+	firstDelay      = 3 * time.Second
+	firstProbePause = 100 * time.Millisecond
+	maxProbePause   = time.Minute
+	prunePause      = time.Hour
+	prunePageRows   = 500
 )
 
 // nameService returns what all instances of this service respond to a probe.
@@ -26,29 +27,41 @@ func (s *Service[Tx]) nameService() string {
 			first = name
 		}
 	}
-	return signLines(s.config.Application, first)[:16]
+	return signLines(s.config.Application, first, s.config.URL)[:16]
 }
 
-// probeURL reports a wrong URL long before a callback needs it. A new instance may not get requests at once.
+// probeURL finds out whether the cluster reaches this service, so that callers may announce their queries. It also
+// reports a wrong URL long before a callback needs it.
 func (s *Service[Tx]) probeURL(ctx context.Context) {
-	problem, pause := "", firstDelay
-	for attempt := 0; s.config.URL != "" && attempt < probeAttempts; attempt++ {
-		if !sleep(ctx, pause) {
-			return
-		}
+	reportTime, isReported := time.Now().Add(maxProbePause), false
+	for pause := firstProbePause; s.config.URL != ""; pause = min(2*pause, maxProbePause) {
 		var probe struct{ Service, Error string }
-		pause = probePause
-		if s.Do(ctx, http.MethodPost, "/service/probe", fields{"url": s.config.URL}, &probe) != nil {
-			continue
-		}
-		if problem = probe.Error; probe.Service == s.nameService() {
+		err := s.Do(ctx, http.MethodPost, "/service/probe", fields{"url": s.config.URL}, &probe)
+		if err == nil && probe.Service == s.nameService() {
+			s.isReachable.Store(true)
 			return
-		} else if problem == "" {
-			problem = "another service responds there"
+		}
+		if err == nil && !isReported && time.Now().After(reportTime) {
+			isReported = true
+			s.config.getLogger().Error("assent: the cluster cannot reach this service, so no step can be undone",
+				"url", s.config.URL, "error", cmp.Or(probe.Error, "another service responds there"))
+		}
+		if !sleep(ctx, firstProbePause) {
+			return
+		}
+		select {
+		case <-s.probeNow:
+		case <-time.After(pause - firstProbePause):
+		case <-ctx.Done():
+			return
 		}
 	}
-	if problem != "" {
-		s.config.Log.Printf("assent: the cluster cannot reach this service at %s, so no step can be undone: %s", s.config.URL, problem)
+}
+
+func (s *Service[Tx]) hastenProbe() {
+	select {
+	case s.probeNow <- struct{}{}:
+	default:
 	}
 }
 
@@ -61,29 +74,21 @@ func (s *Service[Tx]) recordCluster(ctx context.Context) (rowKey, error) {
 			return rowKey{}, err
 		}
 		key := rowKey{ownXID, "cluster " + identity}
-		return key, s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
-			_, err := l.put(ctx, key, row{})
-			return err
-		})
+		return key, s.runLocal(ctx, localPlan{key: key}, func(context.Context, *local[Tx]) error { return nil })
 	})
 }
 
 func (s *Service[Tx]) pruneRegularly(ctx context.Context) {
 	for pause := firstDelay; sleep(ctx, pause); pause = prunePause {
 		if err := s.prune(ctx); err != nil && ctx.Err() == nil && !hasCode(err, "CONFLICT") {
-			s.config.Log.Printf("assent: old guard rows were not deleted: %v", err)
+			s.config.getLogger().Warn("assent: old guard rows were not deleted", "error", err)
 		}
 	}
 }
 
 // planPruning returns the age in seconds from which no cluster needs a row, or 0 if no pruning is due.
 func (s *Service[Tx]) planPruning(ctx context.Context) (age int64, err error) {
-	hasTable := false
-	_ = s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) (err error) {
-		_, hasTable, err = l.readLocation(ctx)
-		return err
-	})
-	if !hasTable {
+	if _, hasTable, _ := s.findGuardTable(ctx); !hasTable {
 		return 0, nil
 	}
 	key, err := s.recordCluster(ctx)
@@ -98,7 +103,7 @@ func (s *Service[Tx]) planPruning(ctx context.Context) (age int64, err error) {
 	if s.db.Dialect() == PostgreSQL {
 		now = "cast(extract(epoch from now()) as bigint)"
 	}
-	err = s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
+	err = s.runLocal(ctx, localPlan{}, func(ctx context.Context, l *local[Tx]) error {
 		take := "update assent_branch set token = " + now + " - ?, update_time = now()" + whereKey +
 			" and (token = 0 or update_time < now() - interval '1' day)"
 		if changed, err := l.exec(ctx, take, needed.OlderThanMs/1000, key.xid, key.branch); err != nil || changed == 0 {
@@ -115,17 +120,19 @@ func (s *Service[Tx]) planPruning(ctx context.Context) (age int64, err error) {
 // condition on the age examines.
 func (s *Service[Tx]) prune(ctx context.Context) error {
 	age, err := s.planPruning(ctx)
-	isExpired := fmt.Sprintf("state > 0 and branch not like 'consumer:%%' and update_time < now() - interval '%d' second", age)
+	seconds := s.db.Dialect().choose("extract(epoch from now() - update_time)", "timestampdiff(second, update_time, now())")
+	isExpired := fmt.Sprintf("state > 0 and update_time < now() - interval '%d' second and "+
+		"(branch not like 'consumer:%%' or (token > 0 and token < %s))", age, seconds)
 	for after := (rowKey{}); err == nil && age > 0; {
 		var keys []rowKey
-		err = s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
+		err = s.runLocal(ctx, localPlan{}, func(ctx context.Context, l *local[Tx]) error {
 			read := func(scan func(...any) error) error {
 				keys = append(keys, rowKey{})
 				return scan(&keys[len(keys)-1].xid, &keys[len(keys)-1].branch)
 			}
 			page := fmt.Sprintf("select xid, branch from assent_branch where xid >= ? and %s order by xid, branch limit %d",
 				isExpired, prunePageRows)
-			if err := s.db.Query(ctx, l.tx, read, l.adapt(page), after.xid); err != nil {
+			if _, err := l.executor.Run(ctx, Statement{l.adapt(page), []any{after.xid}, read}); err != nil {
 				return err
 			}
 			for _, after = range keys {

@@ -67,14 +67,14 @@ func (s *Service[Tx]) postToOutbox(ctx context.Context, verb string, data any) e
 // avoidSnapshot makes a query of assent_outboxes a locking read. MariaDB refuses to update a row that has changed since
 // the transaction's snapshot. Earlier versions of MySQL grant no such lock with SELECT alone.
 func (l *local[Tx]) avoidSnapshot(query string) string {
-	if l.db.Dialect() == MySQL {
+	if l.dialect == MySQL {
 		return query + " /*M! lock in share mode */ /*!80022 for share */"
 	}
 	return query
 }
 
 // checkTable fails if the service uses another database than the resource, such as a copy, whose table nobody reads.
-// The sender's snapshot may be older than the table. Only a caller may wait for a second connection, however.
+// Only if the sender's snapshot may be older than the table, a caller takes a second connection.
 func (s *Service[Tx]) checkTable(ctx context.Context, l *local[Tx], table outboxTable) error {
 	check := func(ctx context.Context, l *local[Tx]) error {
 		statement := l.avoidSnapshot("select 1 from assent_outboxes where namespace = ? and xid_prefix = ?")
@@ -84,10 +84,10 @@ func (s *Service[Tx]) checkTable(ctx context.Context, l *local[Tx], table outbox
 		}
 		return err
 	}
-	if l.isInStepPool {
-		return check(ctx, l)
+	if err := check(ctx, l); err == nil || (l.monitor != nil && l.role != roleCaller) {
+		return err
 	}
-	return s.runLocal(ctx, check)
+	return s.runLocal(ctx, localPlan{}, check)
 }
 
 // findTable falls back to the database's own record, so the application can start while the cluster is down.
@@ -111,12 +111,25 @@ func (s *Service[Tx]) findTable(ctx context.Context, l *local[Tx]) (outboxTable,
 }
 
 func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload any, options []SendOption) (string, error) {
+	l := &local[Tx]{dialect: s.db.Dialect(), executor: s.db.Unwrap(tx)}
+	if ours, isOurs := s.locals.Load(l.executor); isOurs {
+		l = ours.(*local[Tx])
+	} else if outer := s.findLocal(ctx); outer != nil && outer.key.xid != "" {
+		return "", errors.New("assent: a step, callback or consumer must send in the transaction that it was given")
+	} else {
+		defer s.notifyLeader() // which then reads the table often for a while
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isEnding {
+		return "", errors.New("assent: the transaction of the message has ended")
+	}
 	m := message{url: url, headers: map[string]string{}, options: fields{}}
 	trace := http.Header{}
 	s.config.InjectTrace(ctx, trace)
-	for name, field := range map[string]string{"Traceparent": "traceparent", "Tracestate": "tracestate"} {
+	for _, name := range traceHeaders {
 		if value := trace.Get(name); value != "" {
-			m.headers[field] = value
+			m.headers[name] = value
 		}
 	}
 	for _, option := range options {
@@ -125,22 +138,12 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 	if m.key != nil && !isName(*m.key) {
 		return "", errors.New("assent: the key of a message needs 1 to 128 bytes of UTF-8 without control characters")
 	}
-	l := &local[Tx]{db: s.db, tx: tx}
-	if ours, isOurs := s.locals.Load(tx); isOurs {
-		l = ours.(*local[Tx])
-	} else if outer := s.findLocal(ctx); outer != nil && outer.isInStepPool {
-		return "", errors.New("assent: a step, callback or consumer must send in the transaction that it was given")
-	} else {
-		defer s.notifyLeader() // which then reads the table often for a while
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	var parent, parentBranch *string
-	if marker := (rowKey{l.row.xid, l.row.branch + sentSuffix}); l.role == roleStep && !m.isIndependent {
+	if marker := (rowKey{l.key.xid, l.key.branch + sentSuffix}); l.role == roleStep && !m.isIndependent {
 		if _, err := l.put(ctx, marker, row{state: stateConfirmed}); err != nil {
 			return "", err
 		}
-		parent, parentBranch = &l.row.xid, &l.row.branch
+		parent, parentBranch = &l.key.xid, &l.key.branch
 	} else if l.role == roleCompensation && !m.isIndependent {
 		// A plain read would take the snapshot, and a locking read of a missing row would block other branches.
 		found, err := l.put(ctx, marker, row{state: stateBarred})
@@ -149,7 +152,7 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 			return "", err
 		}
 		if hasSent {
-			parent, parentBranch = &l.row.xid, new(undoPrefix+l.row.branch)
+			parent, parentBranch = &l.key.xid, new(undoPrefix+l.key.branch)
 		}
 	}
 	return s.insertRow(ctx, l, m, payload, parent, parentBranch)
@@ -166,30 +169,41 @@ func isName(key string) bool {
 }
 
 // encodeColumn returns NULL for an empty object.
-func encodeColumn[V any](object map[string]V) *string {
-	encoded, _ := json.Marshal(object)
-	if text := string(encoded); len(object) > 0 {
-		return &text
+func encodeColumn[V any](object map[string]V) any {
+	if len(object) == 0 {
+		return nil
 	}
-	return nil
+	encoded, _ := json.Marshal(object)
+	return string(encoded)
+}
+
+// encodePayload returns the two columns. The unused one is an untyped nil, because drivers differ on a nil slice.
+func encodePayload(payload any, hasKey bool) (text, bytes any, err error) {
+	given, isBytes := payload.([]byte)
+	if given != nil {
+		return nil, given, nil
+	} else if isBytes || (payload == nil && hasKey) {
+		return nil, nil, nil
+	}
+	encoded, err := json.Marshal(payload)
+	return string(encoded), nil, err
 }
 
 func (s *Service[Tx]) insertRow(ctx context.Context, l *local[Tx], m message, payload any, parent, parentBranch *string) (string, error) {
-	var text *string
-	bytes, isBytes := payload.([]byte)
-	if !isBytes && (payload != nil || m.key == nil) {
-		encoded, err := json.Marshal(payload)
-		if err != nil {
-			return "", err
-		}
-		text = new(string)
-		*text = string(encoded)
-	}
 	table, err := s.findTable(ctx, l)
 	if err != nil {
 		return "", err
 	}
 	xid := drawID(table.XIDPrefix, 6)
+	if plan, isPlan := payload.(Plan); isPlan && m.url == "saga:" {
+		payload = s.signPlan(plan, xid)
+	} else if len(s.config.Keys) > 0 && canBeSigned(m.url) {
+		m.options["signingKey"] = deriveSenderKey(s.config.Keys[0], xid)
+	}
+	text, bytes, err := encodePayload(payload, m.key != nil)
+	if err != nil {
+		return "", err
+	}
 	insert := "insert into " + table.Table + " (xid, url, ordering_key, payload, payload_bytes, headers, options, " +
 		"parent, parent_branch) values (?, ?, ?, ?, ?, ?, ?, ?, ?)"
 	if _, err = l.exec(ctx, insert, xid, m.url, m.key, text, bytes, encodeColumn(m.headers), encodeColumn(m.options),
@@ -220,12 +234,12 @@ func (s *Service[Tx]) notifyLeader() {
 	if !s.isNotifying.CompareAndSwap(false, true) {
 		return
 	}
-	s.background.Go(func() {
+	s.background.start(func() {
 		defer s.isNotifying.Store(false)
-		ctx := context.Background()
+		ctx := s.life
 		if hasCode(s.postToOutbox(ctx, "notify", nil), "NOT_FOUND") { // a restore has lost the table's registration
 			if err := s.postToOutbox(ctx, "create", nil); err != nil {
-				s.config.Log.Printf("assent: the messages of %s may not be delivered: %v", s.config.Resource, err)
+				s.config.getLogger().Error("assent: messages may not be delivered", "resource", s.config.Resource, "error", err)
 			}
 		}
 		time.Sleep(notifyPause)

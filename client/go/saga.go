@@ -2,7 +2,11 @@ package assent
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -32,9 +36,46 @@ type PlanStep struct {
 // State is that of a transaction. If it has an Outcome, its Status cannot be taken at face value.
 type State struct{ XID, Status, Outcome, Reason string }
 
+// signedPlan lets the receivers of its steps verify the calls.
+type signedPlan struct {
+	Plan
+	SigningKey string `json:"signingKey,omitempty"`
+}
+
+// canBeSigned reports whether the calls to a URL may use HTTP.
+func canBeSigned(url string) bool {
+	scheme, _, _ := strings.Cut(strings.ToLower(url), "://")
+	return scheme == "http" || scheme == "https" || scheme == "topic"
+}
+
+func (c *Client) needsSignature(plan Plan) bool {
+	return len(c.config.Keys) > 0 &&
+		slices.ContainsFunc(plan.Steps, func(step PlanStep) bool { return canBeSigned(step.ActionURL) || canBeSigned(step.CompensateURL) })
+}
+
+func (c *Client) signPlan(plan Plan, xid string) signedPlan {
+	if !c.needsSignature(plan) {
+		return signedPlan{Plan: plan}
+	}
+	return signedPlan{plan, deriveSenderKey(c.config.Keys[0], xid)}
+}
+
 // Submit starts a saga, and waits up to wait for its end.
 func (c *Client) Submit(ctx context.Context, plan Plan, wait time.Duration) (state State, err error) {
-	err = c.send(ctx, http.MethodPost, "/transaction/saga", wait, plan, &state)
+	if plan.XID == "" && c.needsSignature(plan) {
+		plan.XID = drawID("saga-", 12)
+	}
+	err = c.send(ctx, request{method: http.MethodPost, path: "/transaction/saga", wait: wait, body: c.signPlan(plan, plan.XID), data: &state})
+	if unknown, ok := errors.AsType[*OutcomeError](err); ok {
+		unknown.XID = plan.XID
+	}
+	return state, err
+}
+
+// Status returns the state of a transaction or saga, after waiting up to wait for its end. The error has the code
+// TXN_NOT_FOUND if the cluster does not know it, which is so for every caller without a step.
+func (c *Client) Status(ctx context.Context, xid string, wait time.Duration) (state State, err error) {
+	err = c.send(ctx, request{method: http.MethodGet, path: "/transaction/status/" + url.PathEscape(xid), wait: wait, data: &state})
 	return state, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
@@ -15,18 +16,22 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 type Service[Tx any] struct {
 	*Client
 	db     Database[Tx]
-	locals sync.Map // the *local of each open Tx that the library has begun
+	locals sync.Map // the *local of each open transaction that the library has begun, by its Executor
 
 	stepsMu sync.RWMutex
 	steps   map[string]*step[Tx] // by their present and former names
 
-	location    cached[location]
-	clusterRow  cached[rowKey]
-	table       cached[outboxTable]
-	isNotifying atomic.Bool
+	guardTable   cached[guardTable]
+	nextLocateMs atomic.Int64
+	clusterRow   cached[rowKey]
+	table        cached[outboxTable]
+	isNotifying  atomic.Bool
+	isReachable  atomic.Bool   // the probe has succeeded
+	probeNow     chan struct{} // cuts the probe's pause short
 
-	background sync.WaitGroup
-	stop       context.CancelFunc
+	activity  activity // transactions, steps and callbacks
+	isClosing atomic.Bool
+	stop      context.CancelFunc
 }
 
 // NewService checks the settings, and starts the work in the background. It needs neither the cluster nor the
@@ -37,18 +42,23 @@ func NewService[Tx any](db Database[Tx], config Config) (*Service[Tx], error) {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Service[Tx]{Client: client, db: db, steps: map[string]*step[Tx]{}, stop: stop}
+	s := &Service[Tx]{Client: client, db: db, steps: map[string]*step[Tx]{}, probeNow: make(chan struct{}, 1), stop: stop}
 	if len(client.nodes) > 0 {
-		s.background.Go(func() { s.probeURL(ctx) })
-		s.background.Go(func() { s.pruneRegularly(ctx) })
+		s.background.start(func() { s.probeURL(ctx) })
+		s.background.start(func() { s.pruneRegularly(ctx) })
 	}
 	return s, nil
 }
 
-// Close ends the work in the background, and waits until the cluster has been told of the last commits.
+// Close refuses new transactions, and waits for the running ones and for running steps and callbacks. It then tells
+// the cluster of the last commits, for five seconds at most.
 func (s *Service[Tx]) Close() {
+	s.isClosing.Store(true)
 	s.stop()
-	s.background.Wait()
+	s.activity.wait()
+	s.flush()
+	defer time.AfterFunc(attemptTimeout, s.endLife).Stop()
+	s.background.wait()
 	s.http.CloseIdleConnections()
 }
 
@@ -69,19 +79,25 @@ func (s *Service[Tx]) findStep(name string) *step[Tx] {
 	return s.steps[name]
 }
 
-// prepareCallbacks returns what the callbacks of a step or caller will check.
-func (s *Service[Tx]) prepareCallbacks(ctx context.Context) (location, error) {
-	if ctx.Value(clusterKey{}) != nil {
-		return s.locate(ctx)
+func (s *Service[Tx]) canDecide() bool { return s.config.URL != "" && len(s.config.Keys) > 0 }
+
+// checkCallbacks fails if the cluster could not call this service.
+func (s *Service[Tx]) checkCallbacks(ctx context.Context) error {
+	if !s.canDecide() && ctx.Value(clusterKey{}) == nil {
+		return errors.New("assent: set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY")
 	}
-	if s.config.URL == "" || len(s.config.Keys) == 0 {
-		return location{}, errors.New("assent: set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY")
+	return nil
+}
+
+// prepareStep returns the table of the step's guard row.
+func (s *Service[Tx]) prepareStep(ctx context.Context) (table guardTable, err error) {
+	if err = s.checkCallbacks(ctx); err == nil {
+		table, err = s.locate(ctx)
 	}
-	here, err := s.locate(ctx)
-	if err == nil {
+	if err == nil && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
 		_, err = s.recordCluster(ctx)
 	}
-	return here, err
+	return table, err
 }
 
 // makeSigningKey needs no key in CheckSteps.

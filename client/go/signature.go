@@ -8,13 +8,18 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
 
+const maxSignatureAge = 5 * time.Minute
+
 var (
-	signedHeaders = []string{"Xid", "Namespace", "Encoding", "Branch", "Op", "Token", "Incarnation"}
-	escapePattern = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
+	signaturePattern = regexp.MustCompile(`^t=([0-9]{1,18}),(?:.*,)?v3=([0-9a-f]{64})`)
+	signedHeaders    = []string{"Xid", "Namespace", "Encoding", "Branch", "Op", "Token", "Incarnation"}
+	escapePattern    = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
 )
 
 func drawHex(size int) string {
@@ -38,12 +43,28 @@ func signLines(key string, lines ...string) string {
 
 func deriveKey(key, step, branch string) string { return signLines(key, "assent-step", step, branch) }
 
-func signCallback(key, sentMs, path string, header http.Header, body []byte) string {
-	lines := []string{sentMs, http.MethodPost, path}
+func deriveSenderKey(key, xid string) string { return signLines(key, "assent-sender", xid) }
+
+func signQuery(key, xid, form string) string { return signLines(key, "assent-query", xid, form) }
+
+func signCall(key, sentMs, method, target string, header http.Header, body []byte) string {
+	lines := []string{sentMs, method, target}
 	for _, name := range signedHeaders {
 		lines = append(lines, header.Get("Assent-"+name))
 	}
 	return signLines(key, append(lines, string(body))...)
+}
+
+// isSigned reports whether the header of that name has a recent signature of the cluster's call with one of the keys.
+func isSigned(name string, keys []string, r *http.Request, target string, body []byte) bool {
+	parts := signaturePattern.FindStringSubmatch(r.Header.Get(name))
+	if parts == nil {
+		return false
+	}
+	sentMs, _ := strconv.ParseInt(parts[1], 10, 64)
+	return time.Since(time.UnixMilli(sentMs)).Abs() <= maxSignatureAge && slices.ContainsFunc(keys, func(key string) bool {
+		return key != "" && isSameHash(signCall(key, parts[1], r.Method, target, r.Header, body), parts[2])
+	})
 }
 
 // signRequest decodes the target, because clients, proxies and servers encode it differently. url.PathUnescape

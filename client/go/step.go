@@ -2,6 +2,7 @@ package assent
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,14 +11,13 @@ import (
 	"time"
 )
 
-const maxResultBytes = 64 << 10
+const changePath = "/transaction/branch/change"
 
-// Call is what a callback learns about its step. The argument and the result are stored as JSON, so they keep
-// only what encoding/json keeps.
+// Call is what a callback learns about its step. The argument and the result are stored as JSON, and a step
+// whose values would lose anything by that is refused.
 type Call[A, R any] struct {
 	Argument A
-	// Result is kept with one more request to the cluster, unless its type is struct{}.
-	Result R
+	Result   R
 	// HasCommitted is false only with AlwaysCompensate, and then there is no result.
 	HasCommitted bool
 }
@@ -29,6 +29,7 @@ type stepOptions struct {
 	names            []string
 	alwaysCompensate bool
 	timeout          time.Duration
+	isolation        sql.IsolationLevel
 }
 
 // FormerNames keeps serving the callbacks of transactions that began before the step was renamed.
@@ -45,10 +46,15 @@ func CallbackTimeout(timeout time.Duration) StepOption {
 	return func(o *stepOptions) { o.timeout = timeout }
 }
 
+// StepIsolation sets the isolation level of the step and of its callbacks.
+func StepIsolation(level sql.IsolationLevel) StepOption {
+	return func(o *stepOptions) { o.isolation = level }
+}
+
 // StepID returns a text that is the same in one call of a step and in its callbacks, for use as an idempotency key.
 func (s *Service[Tx]) StepID(ctx context.Context) string {
-	if l := s.findLocal(ctx); l != nil {
-		return l.row.branch
+	if l := s.findLocal(ctx); l != nil && l.role != roleCaller {
+		return l.key.branch
 	}
 	return ""
 }
@@ -86,7 +92,7 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 	if cancel == nil {
 		panic("assent: the step " + name + " has no function that undoes it")
 	}
-	declared := &step[Tx]{stepOptions{names: []string{name}}, reflect.TypeFor[R]().Size() > 0,
+	declared := &step[Tx]{stepOptions{names: []string{name}}, hasResult[R](),
 		decodeCall(confirm), decodeCall(cancel)}
 	for _, option := range options {
 		option(&declared.stepOptions)
@@ -97,7 +103,7 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 		if t == nil {
 			return result, ErrNoTransaction
 		}
-		err = t.run(func() error {
+		err = t.runStep(func() error {
 			stored, copied, err := encodeValue(argument)
 			if err != nil {
 				return fmt.Errorf("assent: the argument of the step %s: %w", name, err)
@@ -113,22 +119,7 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 	}
 }
 
-// encodeValue also returns the value as a callback will get it. The action and its caller get that copy
-// too, so a field that JSON drops is missed at once, and not only in a compensation.
-func encodeValue[T any](value T) (stored json.RawMessage, copied T, err error) {
-	if stored, err = json.Marshal(value); err == nil {
-		err = json.Unmarshal(stored, &copied)
-	}
-	return stored, copied, err
-}
-
-func encodeResult[R any](result R) (json.RawMessage, R, error) {
-	stored, copied, err := encodeValue(result)
-	if err == nil && len(stored) > maxResultBytes {
-		err = errors.New("assent: the result of a step has more than 64 KiB as JSON")
-	}
-	return stored, copied, err
-}
+func hasResult[R any]() bool { return reflect.TypeFor[R]().Size() > 0 }
 
 func decodeCall[Tx, A, R any](callback func(context.Context, Tx, Call[A, R]) error) storedCallback[Tx] {
 	if callback == nil {
@@ -150,50 +141,54 @@ func decodeCall[Tx, A, R any](callback func(context.Context, Tx, Call[A, R]) err
 	}
 }
 
-func (s *Service[Tx]) describeStep(declared *step[Tx], stored payload, branch string) fields {
+func (s *Service[Tx]) describeStep(declared *step[Tx], stored *payload, branch string) *registration {
 	name := declared.names[0]
-	url := s.config.URL + callbackPath + name
-	body := fields{"step": name, "cancelUrl": url, "payload": stored, "keepResult": declared.keepsResult,
-		"signingKey": s.makeSigningKey(name, branch)}
+	body := &registration{Branch: branch, Step: name, CancelURL: s.config.URL + callbackPath + name, Payload: stored,
+		KeepResult: declared.keepsResult, SigningKey: s.makeSigningKey(name, branch), TimeoutMs: max(declared.timeout.Milliseconds(), 0)}
 	if declared.confirm != nil {
-		body["confirmUrl"] = url
-	}
-	if declared.timeout > 0 {
-		body["timeoutMs"] = declared.timeout.Milliseconds()
+		body.ConfirmURL = body.CancelURL
 	}
 	return body
 }
 
 func (s *Service[Tx]) runStep(ctx context.Context, t *transaction, declared *step[Tx], argument json.RawMessage,
 	work func(context.Context, Tx) (json.RawMessage, error)) error {
-	here, err := s.prepareCallbacks(ctx)
+	s.activity.begin()
+	defer s.activity.end()
+	table, err := s.prepareStep(ctx)
 	if err != nil {
 		return err
 	}
-	key, err := t.registerStep(ctx, func(branch string) fields { return s.describeStep(declared, payload{here, argument}, branch) })
+	stored := &payload{table.location, argument}
+	key, err := t.registerStep(ctx, func(branch string) *registration { return s.describeStep(declared, stored, branch) })
 	if err != nil {
 		return err
 	}
-	if deadline := t.read().deadline; !deadline.IsZero() { // the step may wait for a lock of its own caller
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
-		defer cancel()
-	}
-	return s.runLocal(ctx, func(ctx context.Context, l *local[Tx]) error {
-		l.role, l.row = roleStep, key
-		if found, err := l.put(ctx, key, row{state: -stateDone}); err != nil {
-			return err
-		} else if found.state != stateNone {
+	ctx, cancel := t.limit(ctx) // the step may wait for a lock of its own caller
+	defer cancel()
+	err = s.runLocal(ctx, localPlan{roleStep, declared.isolation, key, row{state: -stateDone}}, func(ctx context.Context, l *local[Tx]) error {
+		if l.found.state != stateNone {
 			return fmt.Errorf("assent: the step %s was cancelled before it could run", declared.names[0])
 		}
 		result, err := work(ctx, l.tx)
-		if err == nil {
-			err = l.finish(ctx, key, stateDone)
-		}
-		if err != nil || !declared.keepsResult {
+		switch {
+		case err != nil:
 			return err
+		case declared.keepsResult && table.hasResultColumn:
+			return l.finish(ctx, stateDone, fmt.Appendf(nil, `{"value":%s}`, result))
+		case declared.keepsResult:
+			body := fields{"xid": key.xid, "branch": key.branch, "result": storedResult{result}}
+			if err := t.cluster.send(ctx, request{method: http.MethodPost, path: changePath, body: body, isUrgent: true}); err != nil {
+				return err
+			}
 		}
-		body := fields{"xid": key.xid, "branch": key.branch, "result": storedResult{result}}
-		return t.cluster.send(ctx, http.MethodPost, "/transaction/branch/change", 0, body, nil)
+		return l.finish(ctx, stateDone, nil)
 	})
+	if err != nil {
+		t.update(func(p *progress) {
+			p.noteFailedStep(key.branch, err.Error())
+			p.isHeuristic = p.isHeuristic || errors.Is(err, errEnded)
+		})
+	}
+	return err
 }

@@ -19,50 +19,55 @@ type simulation[Tx any] struct {
 	mayCommit bool
 
 	mu      sync.Mutex
-	steps   []fields
+	steps   []*registration
+	results map[string]any // by branch, if the table has no column for them
 	failure error
 }
 
-func (m *simulation[Tx]) runCallbacks(ctx context.Context, op string, steps []fields) {
-	for _, registered := range steps {
-		body, err := json.Marshal(fields{"payload": registered["payload"], "resultKind": "JSON", "result": registered["result"]})
-		declared := m.service.findStep(registered["step"].(string))
-		key := rowKey{registered["xid"].(string), registered["branch"].(string)}
-		for i := 0; i < 2 && err == nil && (op == "cancel" || declared.confirm != nil); i++ {
-			err = m.service.runCallback(ctx, declared, op, key, body)
-		}
-		if err != nil && m.failure == nil {
-			m.failure = fmt.Errorf("assent: the %s of the step %s has failed: %w", op, declared.names[0], err)
-		}
+// runCallback has none of the values of the caller's context, like a call of the cluster.
+func (m *simulation[Tx]) runCallback(op string, step *registration) {
+	body, err := json.Marshal(fields{"payload": step.Payload, "resultKind": "JSON", "result": m.results[step.Branch]})
+	declared := m.service.findStep(step.Step)
+	for i := 0; i < 2 && err == nil && (op == "cancel" || declared.confirm != nil); i++ {
+		_, err = m.service.runCallback(context.Background(), declared, op, rowKey{step.XID, step.Branch}, body)
+	}
+	if err != nil && m.failure == nil {
+		m.failure = fmt.Errorf("assent: the %s of the step %s has failed: %w", op, step.Step, err)
 	}
 }
 
-func (m *simulation[Tx]) send(ctx context.Context, _, path string, _ time.Duration, body, data any) error {
+func (m *simulation[Tx]) conclude(context.Context, rowKey, time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	request, _ := body.(fields)
-	switch {
-	case path == "/transaction/step" && request["step"] != nil:
-		m.steps = append(m.steps, request)
-	case path == "/transaction/branch/change":
-		for _, registered := range m.steps {
-			if registered["branch"] == request["branch"] {
-				registered["result"] = request["result"]
-			}
+	for _, step := range m.steps {
+		m.runCallback("confirm", step)
+	}
+}
+
+// send confirms no announcement, so the caller delegates.
+func (m *simulation[Tx]) send(_ context.Context, r request) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch r.path {
+	case stepPath:
+		step := r.body.(*registration)
+		if r.data.(*registered).XID = step.XID; step.Step != "" {
+			m.steps = append(m.steps, step)
 		}
-	case path == "/transaction/delegate" && !m.mayCommit:
-		return errSimulated
-	case request["committed"] == true:
-		m.runCallbacks(ctx, "confirm", m.steps)
-	case path == "/transaction/conclude" || path == "/transaction/rollback":
-		for i := range slices.Backward(m.steps) {
-			m.runCallbacks(ctx, "cancel", m.steps[i:i+1])
+	case changePath:
+		change := r.body.(fields)
+		m.results[change["branch"].(string)] = change["result"]
+	case "/transaction/delegate":
+		if !m.mayCommit {
+			return errSimulated
+		}
+		return json.Unmarshal([]byte(`{"status": "PREPARING"}`), r.data)
+	case "/transaction/rollback":
+		for _, step := range slices.Backward(m.steps) {
+			m.runCallback("cancel", step)
 		}
 	}
-	if data == nil {
-		return nil
-	}
-	return json.Unmarshal([]byte(fmt.Sprintf(`{"xid": %q, "status": "PREPARING", "hasConfirms": true}`, request["xid"])), data)
+	return nil
 }
 
 // CheckSteps tests the steps of a service with its database, but without a cluster. It runs work as a transaction
@@ -71,7 +76,7 @@ func (m *simulation[Tx]) send(ctx context.Context, _, path string, _ time.Durati
 func CheckSteps[Tx, State any](ctx context.Context, s *Service[Tx], work func(context.Context, Tx) error,
 	observe func() State) (State, error) {
 	run := func(mayCommit bool) error {
-		simulated := &simulation[Tx]{service: s, mayCommit: mayCommit}
+		simulated := &simulation[Tx]{service: s, mayCommit: mayCommit, results: map[string]any{}}
 		err := s.Transaction(context.WithValue(ctx, clusterKey{}, cluster(simulated)), work)
 		if simulated.failure != nil {
 			return simulated.failure

@@ -2,23 +2,33 @@ package assent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
 
-const defaultTimeout = time.Minute
+const (
+	defaultTimeout  = time.Minute
+	maxFailureBytes = 500
+	stepPath        = "/transaction/step"
+)
 
 // transaction is the global transaction as a caller, or a request that has joined it, knows it.
 type transaction struct {
 	cluster           cluster
 	xid               string
-	requestID         string     // of a joined request
-	labels            url.Values // the fields of the step that begins it
+	requestID         string // of a joined request
+	labels            labels
 	isDecidedByCaller bool
+	monitor           *Monitor      // of a caller
+	announcement      *announcement // nil unless the caller announces its query
+	queryHeader       string        // of a joined request, which passes it on
 
 	firstStep sync.Mutex // held while the first step of a joined request is registered
 	isClaimed bool
@@ -27,19 +37,65 @@ type transaction struct {
 	progress
 }
 
+// labels are the fields of the step that begins a transaction.
+type labels struct {
+	Owner        string `json:"owner,omitempty"`
+	BusinessType string `json:"businessType,omitempty"`
+	BusinessKey  string `json:"businessKey,omitempty"`
+}
+
+// announcement is the caller's query, as the fields of a registration.
+type announcement struct {
+	Branch     string          `json:"callerBranch"`
+	URL        string          `json:"queryUrl"`
+	SigningKey string          `json:"querySigningKey"`
+	Payload    json.RawMessage `json:"queryPayload"`
+}
+
+// registration is the body of POST /transaction/step.
+type registration struct {
+	XID                  string   `json:"xid"`
+	Branch               string   `json:"branch"`
+	Incarnation          string   `json:"incarnation,omitempty"`
+	Step                 string   `json:"step,omitempty"`
+	CancelURL            string   `json:"cancelUrl,omitempty"`
+	ConfirmURL           string   `json:"confirmUrl,omitempty"`
+	SigningKey           string   `json:"signingKey,omitempty"`
+	Payload              *payload `json:"payload,omitempty"`
+	KeepResult           bool     `json:"keepResult,omitempty"`
+	TimeoutMs            int64    `json:"timeoutMs,omitempty"`
+	TransactionTimeoutMs int64    `json:"transactionTimeoutMs,omitempty"`
+	labels
+	*announcement
+}
+
+// registered is the response to a registration.
+type registered struct {
+	XID          string `json:"xid"`
+	Incarnation  string `json:"incarnation"`
+	CallerBranch string `json:"callerBranch"`
+}
+
 // progress is what has happened in a transaction.
 type progress struct {
-	deadline     time.Time // zero until it has begun, unless the application has given one
-	incarnation  string
-	mayHaveBegun bool
-	hasRunStep   bool
-	isRepeated   bool // the joined request has arrived before
-	isHeuristic  bool // a service that has not joined may have committed
-	isEnded      bool
-	running      int      // steps and requests
-	requests     int      // so far
-	unvoted      []string // the ids of the requests without a vote to commit
-	failure      error
+	deadline        time.Time // zero until it has begun, unless the application has given one
+	incarnation     string
+	needsDecision   bool // it has a step, or a request that counts
+	mayHaveBegun    bool
+	hasBegun        bool
+	hasRunStep      bool
+	hasConfirms     bool
+	hasStoredQuery  bool
+	needsDelegation bool // a step, or a request that counts, has not confirmed the announcement
+	isRepeated      bool // the joined request has arrived before
+	isHeuristic     bool // work may have committed that no compensation undoes
+	isEnded         bool
+	running         int      // steps and requests
+	requests        int      // so far
+	unvoted         []string // the ids of the requests without a vote to commit, including those in flight
+	failure         error
+	failedBranch    string
+	failureMessage  string
 }
 
 func findTransaction(ctx context.Context) *transaction {
@@ -71,9 +127,16 @@ func (p *progress) fail(err error) {
 	}
 }
 
+func (p *progress) noteFailedStep(branch, message string) {
+	if p.failedBranch == "" {
+		message = strings.ToValidUTF8(strings.ReplaceAll(message[:min(len(message), maxFailureBytes)], "\x00", ""), "")
+		p.failedBranch, p.failureMessage = branch, message
+	}
+}
+
 // noteBegin records that the cluster knows the transaction.
 func (p *progress) noteBegin(incarnation string) {
-	p.mayHaveBegun = true
+	p.mayHaveBegun, p.hasBegun = true, true
 	if p.deadline.IsZero() {
 		p.deadline = time.Now().Add(defaultTimeout)
 	}
@@ -84,6 +147,10 @@ func (p *progress) noteBegin(incarnation string) {
 	}
 }
 
+func (p *progress) noteVote(id string) {
+	p.unvoted = slices.DeleteFunc(slices.Clone(p.unvoted), func(other string) bool { return other == id })
+}
+
 func (p *progress) countRemainingMs() int64 {
 	if p.deadline.IsZero() {
 		return defaultTimeout.Milliseconds()
@@ -92,50 +159,66 @@ func (p *progress) countRemainingMs() int64 {
 	return min(max(time.Until(p.deadline).Milliseconds(), 1), most)
 }
 
-// run runs a step or a request. Its failure, or a panic, prevents the commit.
-func (t *transaction) run(work func() error) error {
-	before := t.update(func(p *progress) { p.running++ })
-	err := errors.New("assent: a step has panicked")
-	defer t.update(func(p *progress) {
-		p.running--
-		p.fail(err)
-	})
-	if before.isEnded {
-		err = errors.New("assent: the transaction has ended")
-	} else if before.failure != nil {
-		err = fmt.Errorf("assent: the transaction can only roll back: %w", before.failure)
-	} else {
-		err = work()
+// limit returns a context that ends at the transaction's deadline.
+func (t *transaction) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline := t.read().deadline; !deadline.IsZero() {
+		return context.WithDeadline(ctx, deadline)
 	}
-	return err
+	return ctx, func() {}
 }
 
-// register adds a branch, which begins the transaction if need be. It returns the xid of the branch's guard row.
-func (t *transaction) register(ctx context.Context, branch string, body fields) (string, error) {
+// beginWork admits a step or a request, which endWork must follow.
+func (p *progress) beginWork() error {
+	if p.isEnded {
+		return errors.New("assent: the transaction has ended")
+	}
+	if p.failure != nil {
+		return fmt.Errorf("assent: the transaction can only roll back: %w", p.failure)
+	}
+	p.running++
+	return nil
+}
+
+func (p *progress) endWork(failure error) {
+	p.running--
+	p.fail(failure)
+}
+
+var errPanic = errors.New("assent: the function has panicked")
+
+// runStep prevents the commit if the step fails or panics.
+func (t *transaction) runStep(step func() error) (err error) {
+	if t.update(func(p *progress) { err = p.beginWork() }); err != nil {
+		return err
+	}
+	t.monitor.countStep()
+	err = errPanic
+	defer t.update(func(p *progress) { p.endWork(err) })
+	return step()
+}
+
+// register adds a branch, which begins the transaction if need be.
+func (t *transaction) register(ctx context.Context, body *registration) (response registered, err error) {
 	known := t.update(func(p *progress) { p.mayHaveBegun = true })
-	body["xid"], body["branch"] = t.xid, branch
-	if known.incarnation != "" {
-		body["incarnation"] = known.incarnation
-	} else {
-		body["transactionTimeoutMs"] = known.countRemainingMs()
-		for _, name := range []string{"owner", "businessType", "businessKey"} {
-			if value := t.labels.Get(name); value != "" {
-				body[name] = value
-			}
-		}
+	if body.XID, body.Incarnation = t.xid, known.incarnation; known.incarnation == "" {
+		body.TransactionTimeoutMs, body.labels = known.countRemainingMs(), t.labels
 	}
-	var owner struct{ XID, Incarnation string }
-	if err := t.cluster.send(ctx, http.MethodPost, "/transaction/step", 0, body, &owner); err != nil {
-		return "", err
+	if body.Step != "" && !known.hasStoredQuery {
+		body.announcement = t.announcement
 	}
-	if owner.XID == t.xid { // within XA it may be that of an outer transaction
-		t.update(func(p *progress) { p.noteBegin(owner.Incarnation) })
+	err = t.cluster.send(ctx, request{method: http.MethodPost, path: stepPath, body: body, data: &response, isUrgent: true, isShared: true})
+	if err == nil && response.XID == "" {
+		err = errors.New("assent: the response to a registration has no xid")
 	}
-	return owner.XID, nil
+	if err == nil && response.XID == t.xid { // within XA it may be that of an outer transaction
+		t.update(func(p *progress) { p.noteBegin(response.Incarnation) })
+	}
+	return response, err
 }
 
-// registerStep gives the first step of a joined request that request's id, so the cluster refuses a repetition.
-func (t *transaction) registerStep(ctx context.Context, describe func(branch string) fields) (key rowKey, err error) {
+// registerStep returns the key of the step's guard row. The first step of a joined request has that request's id as
+// its branch, so the cluster refuses a repetition.
+func (t *transaction) registerStep(ctx context.Context, describe func(branch string) *registration) (key rowKey, err error) {
 	t.firstStep.Lock()
 	if t.requestID == "" || t.isClaimed {
 		t.firstStep.Unlock()
@@ -145,29 +228,55 @@ func (t *transaction) registerStep(ctx context.Context, describe func(branch str
 		key.branch = t.requestID
 		defer func() { t.isClaimed = err == nil }()
 	}
-	key.xid, err = t.register(ctx, key.branch, describe(key.branch))
+	ctx, cancel := t.limit(ctx)
+	defer cancel()
+	body := describe(key.branch)
+	response, err := t.register(ctx, body)
+	isConfirmed := t.isConfirmedBy(response.CallerBranch)
 	t.update(func(p *progress) {
-		p.hasRunStep = true
+		p.needsDecision, p.hasRunStep = true, true
+		p.hasConfirms = p.hasConfirms || body.ConfirmURL != ""
+		p.hasStoredQuery = p.hasStoredQuery || isConfirmed
+		p.needsDelegation = p.needsDelegation || !isConfirmed
 		p.isRepeated = p.isRepeated || hasCode(err, "BRANCH_EXISTS")
 	})
-	return key, err
+	return rowKey{response.XID, key.branch}, err
 }
 
-// end refuses further work. Unless the result has a failure, the transaction may commit.
-func (t *transaction) end(ctx context.Context) progress {
-	ended := t.update(func(p *progress) {
-		if p.isEnded = true; p.running > 0 {
+func (t *transaction) isConfirmedBy(callerBranch string) bool {
+	return t.announcement != nil && callerBranch == t.announcement.Branch
+}
+
+// close refuses further work. Unless the result has a failure, the transaction may commit after claimRequests.
+func (t *transaction) close(cause error) progress {
+	return t.update(func(p *progress) {
+		if p.fail(cause); p.running > 0 {
+			p.mayHaveBegun = true
 			p.fail(errors.New("assent: a step or request is still running at the end of its transaction"))
 		}
+		p.isEnded = true
 	})
-	if isKnown := ended.incarnation != ""; (isKnown && ended.failure != nil) || (!isKnown && !ended.mayHaveBegun) {
-		return ended
-	}
-	// No copy of these requests may run a step. This also begins the transaction, so that its rollback is stored.
-	for _, id := range ended.unvoted {
-		if _, err := t.register(ctx, id, fields{}); err != nil {
+}
+
+// claimRequests keeps each copy of a request without a vote from running a step. Before a rollback, it only makes
+// sure that the cluster has a transaction which stores that rollback.
+func (t *transaction) claimRequests(ctx context.Context) progress {
+	for _, id := range t.read().unvoted {
+		if known := t.read(); !known.mayHaveBegun || (known.failure != nil && known.hasBegun) {
+			break
+		}
+		if _, err := t.register(ctx, &registration{Branch: id}); err != nil {
 			return t.update(func(p *progress) { p.fail(fmt.Errorf("assent: a failed request may have run a step: %w", err)) })
 		}
+		t.update(func(p *progress) { p.noteVote(id) })
 	}
 	return t.read()
+}
+
+// askIncarnation fails with TXN_NOT_FOUND if the transaction has not begun.
+func (t *transaction) askIncarnation(ctx context.Context) (string, error) {
+	var status struct{ Incarnation string }
+	path := "/transaction/status/" + url.PathEscape(t.xid)
+	err := t.cluster.send(ctx, request{method: http.MethodGet, path: path, data: &status, isUrgent: true})
+	return status.Incarnation, err
 }

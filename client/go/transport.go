@@ -1,11 +1,9 @@
 package assent
 
 import (
-	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
-	"fmt"
+	"cmp"
+	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -21,7 +19,7 @@ type joiningTransport struct {
 // requests pass unchanged. If base is nil, it is http.DefaultTransport.
 func (c *Client) Transport(base http.RoundTripper, services ...string) (http.RoundTripper, error) {
 	if len(c.config.Keys) == 0 {
-		return nil, errors.New("assent: set ASSENT_PROPAGATION_KEY, which signs the requests to other services")
+		return nil, errNoKey
 	}
 	if base == nil {
 		base = http.DefaultTransport
@@ -50,91 +48,66 @@ func (j *joiningTransport) isListed(target *url.URL) bool {
 	return false
 }
 
-// chooseRequestID derives the id within a joined request, so that a copy of that request repeats it.
-func (t *transaction) chooseRequestID(number int) string {
-	if t.requestID == "" {
-		return drawID("xa-", 12)
-	}
-	digest := sha256.Sum256([]byte(fmt.Sprintf("%s\n%d", t.requestID, number)))
-	return t.requestID[:len(t.requestID)-16] + hex.EncodeToString(digest[:8])
-}
-
-// invite returns a copy, so the headers follow no redirect.
-func (j *joiningTransport) invite(t *transaction, r *http.Request) (invited *http.Request, id string) {
-	known := t.update(func(p *progress) { p.requests++ })
-	invited, id = r.Clone(r.Context()), t.chooseRequestID(known.requests)
-	invitation := fmt.Sprintf("xid=%s,parent=%s,incarnation=%s,timeoutMs=%d", id,
-		strings.ReplaceAll(url.QueryEscape(t.xid), "+", "%20"), known.incarnation, known.countRemainingMs())
-	invited.Header.Set(transactionHeader, invitation+",v1="+signRequest(j.client.config.Keys[0], invitation, r.Method, r.URL.RequestURI()))
-	if t.isDecidedByCaller {
-		invited.Header.Set(deciderHeader, "caller")
-	}
-	if known.incarnation == "" && len(t.labels) > 0 {
-		invited.Header.Set(beginHeader, t.labels.Encode())
-	}
-	return invited, id
-}
-
-func (j *joiningTransport) RoundTrip(r *http.Request) (response *http.Response, err error) {
-	t := findTransaction(r.Context())
-	if t == nil || !j.isListed(r.URL) {
+func (j *joiningTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if findTransaction(r.Context()) == nil || !j.isListed(r.URL) {
 		return j.base.RoundTrip(r)
 	}
-	isSent := false
-	failure := t.run(func() error {
-		invited, id := j.invite(t, r)
-		response, err = j.base.RoundTrip(invited)
-		if isSent = true; err != nil {
-			t.update(func(p *progress) { p.mayHaveBegun, p.unvoted = true, append(p.unvoted, id) })
-			return err
+	invitation, err := j.client.Invite(r.Context(), cmp.Or(r.Method, http.MethodGet), r.URL.RequestURI())
+	if err != nil {
+		if r.Body != nil {
+			r.Body.Close()
 		}
-		return t.readVote(r.Context(), id, response)
-	})
-	if isSent {
-		return response, err
+		return nil, err
 	}
-	if r.Body != nil {
-		r.Body.Close()
+	invited := r.Clone(invitation.Context) // a copy, so the headers follow no redirect
+	for _, name := range ListRequestHeaders() {
+		delete(invited.Header, name)
 	}
-	return nil, failure
+	maps.Copy(invited.Header, invitation.Header)
+	response, err := j.base.RoundTrip(invited)
+	if err != nil {
+		invitation.settle(0, nil, err)
+		invitation.cancel()
+		return nil, err
+	}
+	response.Request = r
+	if findStyle(r.Header) != statusInTrailer || response.StatusCode != http.StatusOK {
+		invitation.settle(response.StatusCode, response.Header, nil)
+	}
+	if response.StatusCode != http.StatusSwitchingProtocols { // whose body is also a writer
+		response.Body = &joinedBody{response.Body, response, invitation}
+	}
+	return response, nil
 }
 
-// readVote returns an error if the response prevents the commit.
-func (t *transaction) readVote(ctx context.Context, id string, response *http.Response) error {
-	vote, begun := response.Header.Get(voteHeader), response.Header.Get(begunHeader)
-	hasRunStep := response.Header.Get(ranStepHeader) != ""
-	if vote != id+"=commit" {
-		isHeuristic := vote == id+"=heuristic" || (vote == "" && begun == "" && response.StatusCode/100 == 2)
-		hasLeftNothing := (begun == "false" || vote == id+"=empty") && !isHeuristic
-		t.update(func(p *progress) {
-			p.unvoted = append(p.unvoted, id)
-			p.mayHaveBegun = p.mayHaveBegun || !hasLeftNothing
-			p.isHeuristic = p.isHeuristic || isHeuristic
-		})
-		if hasLeftNothing {
-			return nil
-		}
-		return fmt.Errorf("assent: the request %s has got the status %d without a vote. %s", id, response.StatusCode,
-			response.Header.Get(refusalHeader))
+// joinedBody ends its invitation. Only a response of gRPC still lacks its vote then.
+type joinedBody struct {
+	io.ReadCloser
+	response   *http.Response
+	invitation *Invitation
+}
+
+func (b *joinedBody) Read(data []byte) (int, error) {
+	count, err := b.ReadCloser.Read(data)
+	if err == io.EOF {
+		b.readTrailers(b.response.Trailer)
 	}
-	switch begun {
-	case "false":
-		return nil
-	case "true":
-		begun = ""
-	case "":
-		var status struct{ Incarnation string }
-		err := t.cluster.send(ctx, http.MethodGet, "/transaction/status/"+url.PathEscape(t.xid), 0, nil, &status)
-		if hasCode(err, "TXN_NOT_FOUND") && !hasRunStep {
-			return nil
-		} else if err != nil {
-			t.update(func(p *progress) { p.mayHaveBegun = true })
-			return err
-		}
-		begun = status.Incarnation
+	return count, err
+}
+
+func (b *joinedBody) readTrailers(trailer http.Header) {
+	if trailer.Get("Grpc-Status") == "" { // a response without a message may have only headers
+		trailer = b.response.Header
 	}
-	return t.update(func(p *progress) {
-		p.noteBegin(begun)
-		p.hasRunStep = p.hasRunStep || hasRunStep
-	}).failure
+	status, vote := translateGRPCStatus(trailer.Get("Grpc-Status")), trailer
+	if vote.Get(begunHeader) == "" { // as from release 0.6
+		vote = b.response.Header
+	}
+	b.invitation.settle(status, vote, nil)
+}
+
+func (b *joinedBody) Close() error {
+	defer b.invitation.cancel()
+	b.readTrailers(nil)
+	return b.ReadCloser.Close()
 }

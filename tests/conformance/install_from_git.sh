@@ -29,6 +29,9 @@ go mod init shop
 echo 'package main; import "assent"; func main() { println(assent.ErrRolledBack.Error()) }' >main.go
 run_block go.md 1
 go run . 2>&1 | grep 'rolled back'
+echo 'package main; import _ "assent/assentsqlx"' >adapter.go
+run_block go.md 2
+go build -o /dev/null
 
 echo '{"type": "module"}' >package.json
 run_block typescript.md 2

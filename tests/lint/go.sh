@@ -6,7 +6,8 @@ set -uo pipefail
 version=v0.8.2 # each release of staticcheck supports only a few of Go
 status=0
 for folder; do
-    (cd "$folder" && ! gofmt -d . | grep . && go vet ./... && go run "honnef.co/go/tools/cmd/staticcheck@$version" ./...) ||
-        status=1
+    tags=-tags=$(sed -n 's|^//go:build ||p' "$folder"/*.go | paste -sd,) # the stacks of the conformance service
+    (cd "$folder" && ! gofmt -d . | grep . && go vet "$tags" ./... &&
+        go run "honnef.co/go/tools/cmd/staticcheck@$version" "$tags" ./...) || status=1
 done
 exit $status

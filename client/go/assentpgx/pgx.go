@@ -3,12 +3,25 @@ package assentpgx
 
 import (
 	"context"
+	"database/sql"
+	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"assent"
 )
+
+var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
+	sql.LevelDefault:         "",
+	sql.LevelReadUncommitted: pgx.ReadUncommitted,
+	sql.LevelReadCommitted:   pgx.ReadCommitted,
+	sql.LevelRepeatableRead:  pgx.RepeatableRead,
+	sql.LevelSnapshot:        pgx.RepeatableRead,
+	sql.LevelSerializable:    pgx.Serializable,
+}
 
 // Database is an assent.Database.
 type Database struct{ callers, steps *pgxpool.Pool }
@@ -25,27 +38,130 @@ func New(ctx context.Context, pool *pgxpool.Pool) (*Database, error) {
 // Close closes the second pool.
 func (d *Database) Close() { d.steps.Close() }
 
-func (d *Database) Dialect() assent.Dialect                         { return assent.PostgreSQL }
-func (d *Database) BeginCaller(ctx context.Context) (pgx.Tx, error) { return d.callers.Begin(ctx) }
-func (d *Database) BeginStep(ctx context.Context) (pgx.Tx, error)   { return d.steps.Begin(ctx) }
-func (d *Database) Commit(ctx context.Context, tx pgx.Tx) error     { return tx.Commit(ctx) }
-func (d *Database) Rollback(ctx context.Context, tx pgx.Tx)         { _ = tx.Rollback(ctx) }
+func (d *Database) Dialect() assent.Dialect { return assent.PostgreSQL }
 
-func (d *Database) Exec(ctx context.Context, tx pgx.Tx, statement string, args ...any) (int64, error) {
-	tag, err := tx.Exec(ctx, statement, args...)
-	return tag.RowsAffected(), err
+func (d *Database) Unwrap(tx pgx.Tx) assent.Executor {
+	if ours, ok := tx.(*handle); ok {
+		return executor{&ours.session.root}
+	}
+	return executor{tx}
 }
 
-func (d *Database) Query(ctx context.Context, tx pgx.Tx, read func(func(...any) error) error, statement string, args ...any) error {
-	rows, err := tx.Query(ctx, statement, args...)
-	if err != nil {
-		return err
+func (d *Database) Begin(ctx context.Context, options assent.BeginOptions) (pgx.Tx, assent.Session, error) {
+	level, isKnown := isolationLevels[options.Isolation]
+	if !isKnown {
+		return nil, nil, fmt.Errorf("assent: PostgreSQL lacks the isolation level %v", options.Isolation)
 	}
+	pool := d.steps
+	if options.IsCaller {
+		pool = d.callers
+	}
+	conn, err := pool.Acquire(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	tx, err := begin(ctx, conn.Conn(), pgx.TxOptions{IsoLevel: level}, options.First)
+	if err != nil {
+		conn.Release() // which closes a connection that is in a transaction
+		return nil, nil, err
+	}
+	s := &session{conn: conn, monitor: options.Monitor}
+	s.root = handle{Tx: tx, session: s}
+	return &s.root, s, nil
+}
+
+func begin(ctx context.Context, conn *pgx.Conn, options pgx.TxOptions, first *assent.Statement) (pgx.Tx, error) {
+	if first == nil {
+		return conn.BeginTx(ctx, options)
+	}
+	var batch pgx.Batch
+	batch.BeginTx(options)
+	batch.Queue(first.SQL, first.Args...).Query(func(rows pgx.Rows) error { return readRows(rows, first.Read) })
+	results := conn.SendBatch(ctx, &batch)
+	return results.Tx(), results.Close()
+}
+
+func readRows(rows pgx.Rows, read func(func(...any) error) error) error {
 	defer rows.Close()
 	for rows.Next() {
+		if read == nil {
+			continue
+		}
 		if err := read(rows.Scan); err != nil {
 			return err
 		}
 	}
 	return rows.Err()
+}
+
+type executor struct{ tx pgx.Tx }
+
+func (e executor) Run(ctx context.Context, statement assent.Statement) (int64, error) {
+	if statement.Read == nil {
+		tag, err := e.tx.Exec(ctx, statement.SQL, statement.Args...)
+		return tag.RowsAffected(), err
+	}
+	rows, err := e.tx.Query(ctx, statement.SQL, statement.Args...)
+	if err != nil {
+		return 0, err
+	}
+	return 0, readRows(rows, statement.Read)
+}
+
+// rolledBackError is the cause of a commit that has certainly failed.
+type rolledBackError struct{ error }
+
+func (e rolledBackError) Unwrap() error        { return e.error }
+func (e rolledBackError) Is(target error) bool { return target == assent.ErrRolledBack }
+
+func (s *session) Commit(ctx context.Context, last *assent.Statement) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.end(ctx)
+	if err := s.checkOpen(); err != nil {
+		return err
+	}
+	if s.conn.Conn().IsClosed() {
+		return rolledBackError{pgconn.ErrConnClosed}
+	}
+	err := s.sendCommit(ctx, last)
+	s.hasSentCommit = true
+	refusal, isRefusal := errors.AsType[*pgconn.PgError](err)
+	if (isRefusal && refusal.SeverityUnlocalized == "ERROR") || errors.Is(err, pgx.ErrTxCommitRollback) {
+		return rolledBackError{err}
+	}
+	return err
+}
+
+func (s *session) sendCommit(ctx context.Context, last *assent.Statement) error {
+	if last != nil && !s.hasLargeObjects {
+		var batch pgx.Batch // after an error, the server skips the rest
+		batch.Queue(last.SQL, last.Args...)
+		batch.Queue("commit")
+		return s.root.Tx.SendBatch(ctx, &batch).Close()
+	}
+	if last != nil {
+		if _, err := s.root.Tx.Exec(ctx, last.SQL, last.Args...); err != nil {
+			return err
+		}
+	}
+	return s.root.Tx.Commit(ctx)
+}
+
+func (s *session) Rollback(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.checkOpen()
+	s.end(ctx)
+}
+
+// end rolls back whatever is open, and releases the connection.
+func (s *session) end(ctx context.Context) {
+	if s.isEnded {
+		return
+	}
+	if s.isEnded = true; !s.hasSentCommit || s.conn.Conn().PgConn().TxStatus() != idle {
+		_ = s.root.Tx.Rollback(ctx)
+	}
+	s.conn.Release()
 }

@@ -9,13 +9,16 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"assent"
+	"assent/assentpgx"
 )
 
 var background = context.Background()
@@ -40,19 +43,16 @@ func consume(t *testing.T, service *assent.Service[*sql.Tx], work func(context.C
 	return service.Consume(background, "go", map[string]string{"id": t.Name()}, work)
 }
 
-func TestTheFirstSendersDoNotWaitForEachOther(t *testing.T) {
+func TestAFirstSendNeedsNoSecondConnection(t *testing.T) {
 	service, steps := startService(t)
-	send := func(ctx context.Context, tx *sql.Tx) error { return service.Send(ctx, tx, "void:", 1) }
-	sent := make(chan error, 1)
-	err := consume(t, service, func(ctx context.Context, tx *sql.Tx) error {
-		go func() { sent <- service.Transaction(background, send) }()
-		for steps.Stats().WaitCount == 0 && len(sent) == 0 {
-			time.Sleep(time.Millisecond)
-		}
-		return send(ctx, tx)
+	err := service.Transaction(background, func(ctx context.Context, tx *sql.Tx) error {
+		defer must(steps.Conn(ctx)).Close()
+		limited, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		return service.Send(limited, tx, "void:", 1)
 	})
-	if other := <-sent; err != nil || other != nil {
-		t.Error(err, other)
+	if err != nil {
+		t.Error(err)
 	}
 }
 
@@ -83,19 +83,144 @@ func TestTheMessageOfAStepWaitsWhateverItsContext(t *testing.T) {
 	}
 }
 
-func TestAnActionGetsOnlyWhatItsCompensationWould(t *testing.T) {
+func TestAStepIsRefusedIfItsCompensationWouldGetLess(t *testing.T) {
 	type item struct{ Books, private int }
 	service, _ := startService(t)
 	echo := assent.Saga(service, "echo", func(_ context.Context, _ *sql.Tx, given item) (item, error) {
-		return item{given.Books + given.private, 4}, nil
+		return item{private: given.Books}, nil
 	}, doNothing[item, item])
-	var result item
-	err := service.Transaction(background, func(ctx context.Context, _ *sql.Tx) (err error) {
-		result, err = echo(ctx, item{1, 2})
+	for given, part := range map[item]string{{0, 2}: "argument", {1, 0}: "result"} {
+		err := service.Transaction(background, func(ctx context.Context, _ *sql.Tx) error {
+			_, err := echo(ctx, given)
+			return err
+		})
+		if !errors.Is(err, assent.ErrRolledBack) || !strings.Contains(err.Error(), part) {
+			t.Error(given, err)
+		}
+	}
+}
+
+func TestAFunctionThatEndsItsTransactionHasAFlaggedOutcome(t *testing.T) {
+	service, _ := startService(t)
+	end := func(_ context.Context, tx *sql.Tx, statement string) (struct{}, error) {
+		_, err := tx.Exec(statement)
+		return struct{}{}, err
+	}
+	step := assent.Saga(service, "end", end, doNothing[string, struct{}])
+	for inStep, inCaller := range map[string]string{"select 1": "select 1; commit", "select 1; rollback": "select 1"} {
+		err := service.Transaction(background, func(ctx context.Context, tx *sql.Tx) (err error) {
+			if _, err = step(ctx, inStep); err == nil {
+				_, err = end(ctx, tx, inCaller)
+			}
+			return err
+		})
+		failure, ok := errors.AsType[*assent.OutcomeError](err)
+		if !ok || !errors.Is(err, assent.ErrUnknown) || must(service.Status(background, failure.XID, time.Minute)).Outcome != "HEURISTIC" {
+			t.Error(inStep, inCaller, err)
+		}
+	}
+}
+
+func TestAHandleOfPgxIsDeadAfterItsTransaction(t *testing.T) {
+	pool := must(pgxpool.New(background, ""))
+	defer pool.Close()
+	service := must(assent.NewService(must(assentpgx.New(background, pool)), assent.Config{}))
+	var kept pgx.Tx
+	err := service.Consume(background, "go", map[string]string{"id": t.Name()}, func(ctx context.Context, tx pgx.Tx) (err error) {
+		kept, err = tx.Begin(ctx)
 		return err
 	})
-	if err != nil || result != (item{1, 0}) {
-		t.Error(result, err)
+	_, written := kept.Exec(background, "select 1")
+	rows, _ := kept.Query(background, "select 1")
+	if err != nil || !errors.Is(written, pgx.ErrTxClosed) || rows.Next() || !errors.Is(rows.Err(), pgx.ErrTxClosed) {
+		t.Error(err, written, rows.Err())
+	}
+}
+
+func TestStepsAndCallersHaveTheirIsolationLevels(t *testing.T) {
+	service, _ := startService(t)
+	read := func(_ context.Context, tx *sql.Tx, _ int) (level string, err error) {
+		err = tx.QueryRow("show transaction_isolation").Scan(&level)
+		return level, err
+	}
+	step := assent.Saga(service, "read", read, doNothing[int, string], assent.StepIsolation(sql.LevelRepeatableRead))
+	var levels string
+	err := service.Transaction(background, func(ctx context.Context, tx *sql.Tx) error {
+		levels = must(step(ctx, 0)) + ", " + must(read(ctx, tx, 0))
+		return nil
+	}, assent.Isolation(sql.LevelSerializable))
+	if err != nil || levels != "repeatable read, serializable" {
+		t.Error(levels, err)
+	}
+}
+
+func TestAReadOnlyCallerCommitsOnlyWithoutAStep(t *testing.T) {
+	service, _ := startService(t)
+	step := assent.Saga(service, "remote", func(context.Context, *sql.Tx, int) (int, error) { return 0, nil }, doNothing[int, int])
+	stock := httptest.NewServer(service.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/step" {
+			must(step(r.Context(), 0))
+		}
+	})))
+	defer stock.Close()
+	listed := &http.Client{Transport: must(service.Transport(nil, stock.URL))}
+	for path, expected := range map[string]error{"/search": nil, "/step": assent.ErrRolledBack} {
+		err := service.Transaction(background, func(ctx context.Context, tx *sql.Tx) error {
+			must(tx.Exec("set transaction read only"))
+			return send(ctx, listed, http.MethodPost, stock.URL+path, "")
+		})
+		if !errors.Is(err, expected) {
+			t.Error(path, err)
+		}
+	}
+}
+
+func TestATimeoutEndsARequest(t *testing.T) {
+	service, _ := startService(t)
+	stock := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	defer stock.Close()
+	listed := &http.Client{Transport: must(service.Transport(nil, stock.URL))}
+	err := service.Transaction(background, func(ctx context.Context, _ *sql.Tx) error {
+		return send(ctx, listed, http.MethodGet, stock.URL, "")
+	}, assent.Timeout(100*time.Millisecond))
+	if !errors.Is(err, assent.ErrRolledBack) || !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+}
+
+func TestCloseWaitsForATransactionAndItsConclusion(t *testing.T) {
+	service, _ := startService(t)
+	step := assent.Saga(service, "last", func(context.Context, *sql.Tx, int) (int, error) { return 0, nil }, doNothing[int, int])
+	xids := make(chan string)
+	go service.Transaction(background, func(ctx context.Context, _ *sql.Tx) error {
+		xids <- assent.XID(ctx)
+		for service.Transaction(background, func(context.Context, *sql.Tx) error { return nil }) == nil { // until Close refuses it
+		}
+		_, err := step(ctx, 0)
+		return err
+	})
+	xid := <-xids
+	service.Close()
+	if state, err := service.Status(background, xid, 0); err != nil || state.Status != "COMMITTED" {
+		t.Error(state, err)
+	}
+}
+
+func TestCheckStepsHidesTheCallersContextFromACompensation(t *testing.T) {
+	type tenantKey struct{}
+	service, _ := startService(t)
+	var tenants []any
+	step := assent.Saga(service, "tenant", func(context.Context, *sql.Tx, int) (int, error) { return 7, nil },
+		func(ctx context.Context, _ *sql.Tx, call assent.Call[int, int]) error {
+			tenants = append(tenants, ctx.Value(tenantKey{}), call.Result)
+			return nil
+		})
+	_, err := assent.CheckSteps(context.WithValue(background, tenantKey{}, "north"), service, func(ctx context.Context, _ *sql.Tx) error {
+		_, err := step(ctx, 0)
+		return err
+	}, func() int { return 0 })
+	if err != nil || !slices.Equal(tenants, []any{nil, 7}) {
+		t.Error(tenants, err)
 	}
 }
 

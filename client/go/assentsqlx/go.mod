@@ -1,0 +1,10 @@
+module assent/assentsqlx
+
+go 1.27
+
+require (
+	assent v0.7.0
+	github.com/jmoiron/sqlx v1.4.0
+)
+
+replace assent => ../

@@ -1,0 +1,141 @@
+package assent
+
+import (
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"reflect"
+)
+
+const maxResultBytes = 64 << 10
+
+// encodeValue also returns the value as a callback will get it. The action and its caller get that copy too, so
+// it fails if JSON has lost any part.
+func encodeValue[T any](value T) (stored json.RawMessage, copied T, err error) {
+	if stored, err = json.Marshal(value); err == nil {
+		err = json.Unmarshal(stored, &copied)
+	}
+	if err != nil {
+		return nil, copied, err
+	}
+	if path, isLost := findLoss(reflect.ValueOf(&value).Elem(), reflect.ValueOf(&copied).Elem()); isLost {
+		err = fmt.Errorf("JSON does not keep %v%s: use exported fields of concrete types, or implement MarshalJSON and UnmarshalJSON",
+			reflect.TypeFor[T](), path)
+	}
+	return stored, copied, err
+}
+
+func encodeResult[R any](result R) (json.RawMessage, R, error) {
+	stored, copied, err := encodeValue(result)
+	if err != nil {
+		err = fmt.Errorf("assent: the result of a step: %w", err)
+	} else if len(stored) > maxResultBytes-len(`{"value":}`) {
+		err = errors.New("assent: the result of a step has more than 64 KiB as JSON")
+	}
+	return stored, copied, err
+}
+
+// decodesItself is true for types such as time.Time, whose copies are equivalent without having equal fields.
+func decodesItself(t reflect.Type) bool {
+	pointer := reflect.PointerTo(t)
+	return t.PkgPath() != "" &&
+		(pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()))
+}
+
+// readNumber returns nil for another kind of value.
+func readNumber(v reflect.Value) *big.Rat {
+	switch {
+	case v.CanInt():
+		return new(big.Rat).SetInt64(v.Int())
+	case v.CanUint():
+		return new(big.Rat).SetUint64(v.Uint())
+	case v.CanFloat():
+		return new(big.Rat).SetFloat64(v.Float())
+	}
+	return nil
+}
+
+func isEmpty(v reflect.Value) bool {
+	return !v.IsValid() || ((v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0)
+}
+
+func dereference(v reflect.Value) reflect.Value {
+	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	return v
+}
+
+// findLoss returns the path of a part that differs. Within an interface the copy has the types of JSON, such as
+// float64 for an int, which is no loss while it has the same value.
+func findLoss(given, copied reflect.Value) (path string, isLost bool) {
+	given, copied = dereference(given), dereference(copied)
+	if isEmpty(given) || isEmpty(copied) {
+		return "", isEmpty(given) != isEmpty(copied)
+	}
+	isSameType := given.Type() == copied.Type()
+	if isSameType && decodesItself(given.Type()) {
+		return "", false
+	}
+	switch given.Kind() {
+	case reflect.Struct:
+		if !isSameType {
+			return "", true
+		}
+		return findLostField(given, copied)
+	case reflect.Slice, reflect.Array:
+		if (!isSameType && copied.Kind() != reflect.Slice) || given.Len() != copied.Len() {
+			return "", true
+		}
+		for i := range given.Len() {
+			if path, isLost := findLoss(given.Index(i), copied.Index(i)); isLost {
+				return fmt.Sprintf("[%d]%s", i, path), true
+			}
+		}
+		return "", false
+	case reflect.Map:
+		return findLostEntry(given, copied)
+	case reflect.String:
+		return "", copied.Kind() != reflect.String || given.String() != copied.String()
+	case reflect.Bool:
+		return "", copied.Kind() != reflect.Bool || given.Bool() != copied.Bool()
+	case reflect.Func:
+		return "", !given.IsNil()
+	}
+	if isSameType {
+		return "", !given.Equal(copied)
+	}
+	a, b := readNumber(given), readNumber(copied)
+	return "", a == nil || b == nil || a.Cmp(b) != 0
+}
+
+func findLostField(given, copied reflect.Value) (path string, isLost bool) {
+	t := given.Type()
+	for i := range t.NumField() {
+		if path, isLost := findLoss(given.Field(i), copied.Field(i)); isLost {
+			// The unexported fields of a message of Protocol Buffers are caches.
+			if _, isMessage := reflect.PointerTo(t).MethodByName("ProtoReflect"); !isMessage || t.Field(i).IsExported() {
+				return "." + t.Field(i).Name + path, true
+			}
+		}
+	}
+	return "", false
+}
+
+func findLostEntry(given, copied reflect.Value) (path string, isLost bool) {
+	if copied.Kind() != reflect.Map || given.Len() != copied.Len() || given.Type().Key() != copied.Type().Key() {
+		return "", true
+	}
+	for entry := given.MapRange(); entry.Next(); {
+		other := copied.MapIndex(entry.Key())
+		if !other.IsValid() && decodesItself(entry.Key().Type()) {
+			continue
+		}
+		if path, isLost := findLoss(entry.Value(), other); isLost {
+			return "[...]" + path, true // a key may be business data
+		}
+	}
+	return "", false
+}
