@@ -16,7 +16,7 @@ import assent.django
 import assent.httpx
 
 ENGINE = "django.db.backends.sqlite3" if environ["DATABASE_KIND"] == "sqlite" else "django.db.backends.mysql"
-client, guard, receiver, seen_keys = assent.Client(), assent.Guard(key=None), assent.Guard(), set()
+client, guard, receiver, seen_keys = assent.Client(), assent.Guard(key=None), assent.Guard(), set[str]()
 settings.configure(
     ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], MIDDLEWARE=["assent.django.JoinMiddleware"],
     ASSENT_STEPS=[__name__], ASSENT_CLIENT=client,

@@ -9,6 +9,7 @@ import fastapi
 import httpx
 from sqlalchemy import text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from starlette.routing import Route
 
 import assent
 import assent.fastapi
@@ -17,7 +18,7 @@ import assent.httpx
 URL = "postgresql+asyncpg://{DATABASE_USER}@127.0.0.1:{DATABASE_PORT}/{DATABASE_NAME}".format_map(environ)
 sessions = async_sessionmaker(create_async_engine(URL, pool_size=4, max_overflow=0))
 client, steps, guard = assent.AsyncClient(), assent.Steps(sessions), assent.AsyncGuard(key=None)
-seen_keys, tasks = set(), set()
+seen_keys, tasks = set[str](), set[object]()
 outbox = assent.AsyncOutbox(client, environ["RESOURCE"])
 http = assent.httpx.intercept(httpx.AsyncClient(timeout=120, trust_env=False, verify=False), environ["SERVICES"].split(","))
 app = fastapi.FastAPI()
@@ -152,7 +153,7 @@ async def work(body: dict):
 inner = fastapi.FastAPI()
 inner.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=client)
 inner.post("/work-twice")(work)
-app.add_route("/work-twice", inner, ["POST"])
+app.routes.append(Route("/work-twice", inner, methods=["POST"]))
 
 
 @functools.cache
