@@ -260,8 +260,9 @@ def a_send_takes_no_snapshot(shop, id):
     check(observed, [True] * 3)  # in the caller, the step and its compensation
 
 
-@add_to(ALONE)
+@add_to(ALONE, is_exclusive=True)
 def messages_follow_the_decision(shop, id):
+    """All services use one key, so a message of another one would make the leader deliver that of the compensation."""
     url, undone, last = f"{shop.world.outside.url}/{id}", draw_id(), draw_id()
     check(shop.order(id, step("book", id, send=url), step("send", id, url=url)), "committed")
     check(shop.order(undone, step("book", undone, send=url), step("send", undone, url=url), FAIL), "rolled back")
