@@ -16,8 +16,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/statvfs.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "assent/error.h"
 #include "common/planted.h"
@@ -224,6 +226,13 @@ int writer_now(struct disk *disk, struct op *op)
 
 /* ---- the thread ---- */
 
+/* Not uv_async_send(): before libuv 1.45, a loop that preempts its sender spins until that runs again. */
+static void wake_loop(struct disk *d)
+{
+    const int rc = eventfd_write(d->wake_fd, 1);
+    assert(rc == 0);
+}
+
 /* Take operations off the queue for one commit.  Called with the mutex held. */
 static struct op *take(struct disk *d)
 {
@@ -406,7 +415,7 @@ static void turn(struct disk *d)
     pthread_mutex_unlock(&d->mutex);
 
     /* Wake the loop first; freeing and growing can wait. */
-    uv_async_send(&d->async);
+    wake_loop(d);
     if (quick && rc == 0)
         keep_behind(d, list);
     else
@@ -452,7 +461,7 @@ static void give_up(struct disk *d, int rc)
 {
     struct op *dropped = note_failure(d, rc);
     pthread_cond_broadcast(&d->durable);
-    uv_async_send(&d->async);
+    wake_loop(d);
     writer_drop(dropped);
 }
 
@@ -487,7 +496,7 @@ static void *run(void *data)
     d->report->ended = true;
     pthread_mutex_unlock(&d->mutex);
     if (report)
-        uv_async_send(&d->async); /* the last touch: the loop joins us when it hears of it */
+        wake_loop(d); /* the last touch: the loop joins us when it hears of it */
     return NULL;
 }
 
@@ -641,11 +650,12 @@ static void update_state(struct disk *d, struct report *r)
     }
 }
 
-static void async_closed(uv_handle_t *handle)
+static void on_wake_closed(uv_handle_t *handle)
 {
     struct disk *d = handle->data;
     void (*closed)(void *data) = d->closed;
     void *data = d->closed_data;
+    close(d->wake_fd);
     disk_free(d);
     if (closed != NULL)
         closed(data);
@@ -666,9 +676,11 @@ static struct report *take_report(struct disk *d)
     return taken;
 }
 
-static void deliver(uv_async_t *async)
+static void deliver(uv_poll_t *wake, int, int)
 {
-    struct disk *d = async->data;
+    struct disk *d = wake->data;
+    eventfd_t count;
+    (void)eventfd_read(d->wake_fd, &count);
     const struct disk_callbacks *cb = &d->callbacks;
     struct report *r = take_report(d);
     update_state(d, r);
@@ -687,8 +699,23 @@ static void deliver(uv_async_t *async)
         cb->failed(cb->data, r->error, r->what);
     if (r->ended) {
         pthread_join(d->thread, NULL);
-        uv_close((uv_handle_t *)&d->async, async_closed);
+        uv_close((uv_handle_t *)&d->wake, on_wake_closed);
     }
+}
+
+static bool open_wake(struct disk *d, uv_loop_t *loop)
+{
+    d->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (d->wake_fd < 0)
+        return false;
+    if (uv_poll_init(loop, &d->wake, d->wake_fd) != 0) {
+        close(d->wake_fd);
+        return false;
+    }
+    d->wake.data = d;
+    const int rc = uv_poll_start(&d->wake, UV_READABLE, deliver);
+    assert(rc == 0);
+    return true;
 }
 
 int disk_start(struct disk *disk, uv_loop_t *loop, const struct disk_callbacks *callbacks)
@@ -702,12 +729,10 @@ int disk_start(struct disk *disk, uv_loop_t *loop, const struct disk_callbacks *
         pthread_mutex_unlock(&disk->mutex);
         return ASSENT_NOMEM;
     }
-    rc = uv_async_init(loop, &disk->async, deliver);
-    disk->async.data = disk;
-    disk->started = rc == 0;
-    disk->broken = disk->stop = rc != 0;
+    disk->started = open_wake(disk, loop);
+    disk->broken = disk->stop = !disk->started;
     pthread_mutex_unlock(&disk->mutex);
-    if (rc != 0) {
+    if (!disk->started) {
         pthread_join(disk->thread, NULL); /* it has seen `broken` before anything else */
         return ASSENT_NOMEM;
     }

@@ -102,7 +102,8 @@ struct disk {
     struct disk_state state;
     struct snapshot_manifest *newest; /* what state.snapshot borrows from */
     struct disk_callbacks callbacks;
-    uv_async_t async;
+    uv_poll_t wake;
+    int wake_fd; /* an eventfd, which the writer signals; constant while it runs */
     pthread_t thread;
     uint64_t format; /* of the directory; 0: not made yet */
     bool started, closing;
