@@ -1,14 +1,19 @@
+#!/usr/bin/env python3
 """Compares what a request costs the nodes of two builds while nothing else happens."""
+import argparse
 import collections
 import contextlib
 import http.client
 import json
+import sys
 import time
 import uuid
 from pathlib import Path
 
 from cpu_time import read_cpu_seconds
-from nodes import Cluster
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "lib"))
+from nodes import Cluster  # noqa: E402
 
 ROUNDS = 5  # after one that warms up
 TARGET = 0.7
@@ -43,3 +48,16 @@ def compare_lone_requests(build: Path, other: Path, seconds: float) -> None:
     own_ms, other_ms = (1000 * total["seconds"] / total["requests"] for total in totals.values())
     print(f"\nA lone request costs the nodes {own_ms:.2f} ms of CPU time, and those of {other} {other_ms:.2f} ms: "
           f"{own_ms / other_ms:.2f} (<= {TARGET})")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=Path)
+    parser.add_argument("other", type=Path)
+    parser.add_argument("--seconds", type=float, default=20, help="for each build")
+    options = parser.parse_args()
+    compare_lone_requests(options.build, options.other, options.seconds)
+
+
+if __name__ == "__main__":
+    main()
