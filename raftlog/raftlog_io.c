@@ -127,10 +127,14 @@ static bool io_apply_room(void *data)
     return effects_room(data);
 }
 
+bool log_has_waiters(const struct raftlog *log)
+{
+    return log->app.has_waiters != NULL && log->app.has_waiters(log->app.data);
+}
+
 static bool io_has_waiters(void *data)
 {
-    const struct raftlog *log = data;
-    return log->app.has_waiters != NULL && log->app.has_waiters(log->app.data);
+    return log_has_waiters(data);
 }
 
 static bool io_admit(void *data, const struct entry *entry)

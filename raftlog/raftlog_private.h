@@ -216,6 +216,7 @@ struct raftlog {
     uint32_t jobs;    /* on the thread pool */
     bool turning, opened;
     bool apply_paused; /* the application is behind */
+    uint64_t next_apply_ms; /* until then a follower may defer it */
     uint64_t next_pause_event_ms, pause_counted_ms /* 0: the last attempt to apply did not pause */;
     bool stopped; /* the core or the disk failed, or we are closing */
     bool broken_told;
@@ -294,6 +295,7 @@ void effects_add_entries(struct raftlog *log, struct entry *const *entries, uint
 void effects_close(struct raftlog *log);
 
 /* raftlog_io.c */
+bool log_has_waiters(const struct raftlog *log);
 struct core_io log_core_io(struct raftlog *log);
 void log_disk_callbacks(struct raftlog *log, struct disk_callbacks *out);
 /* The cluster id is known: tell the application. */

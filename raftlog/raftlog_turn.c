@@ -20,6 +20,9 @@
  * who leads. */
 #define ROOM_ENTRIES 1024
 #define ROOM_BYTES   (256 * 1024)
+/* A follower on which nobody waits applies no more often than this, unless so many entries have gathered. */
+#define DEFER_MS      20
+#define DEFER_ENTRIES 64
 /* A node is current while it applies what the leader has committed within this time. */
 #define CURRENT_MS 1000
 
@@ -123,11 +126,29 @@ static bool pause_apply(struct raftlog *log)
     return log->apply_paused;
 }
 
+/* Entries that are applied together share a commit of the store, and find its code and data in the processor's
+ * caches.  Any other effect, a read or a waiter ends the delay at once. */
+static bool defers_apply(const struct raftlog *log)
+{
+    const struct effects *q = &log->effects;
+    return log->role == RAFTLOG_FOLLOWER && q->n - q->head == 1 && q->items[q->head].kind == EFFECT_APPLY &&
+           q->items[q->head].entries_n < DEFER_ENTRIES && effects_room(log) && log->groups == NULL &&
+           log->open_group == NULL && log->proposals.pending.head == NULL && !log_has_waiters(log) &&
+           log_now_ms() < log->next_apply_ms;
+}
+
+static bool has_due_effects(const struct raftlog *log)
+{
+    return !effects_empty(log) && !log->apply_paused && !defers_apply(log);
+}
+
 /* Hand out what is queued, in order, until it is empty or the time is up. */
 static void drain(struct raftlog *log, uint64_t until_us)
 {
     struct effects *q = &log->effects;
     log->apply_paused = false;
+    if (effects_empty(log) || defers_apply(log))
+        return;
     while (q->head < q->n && !log->stopped) {
         struct effect e = q->items[q->head]; /* a copy: callbacks may add effects and move the array */
         if (e.kind == EFFECT_APPLY) {
@@ -150,6 +171,7 @@ static void drain(struct raftlog *log, uint64_t until_us)
         assert(log->stopped || q->entries_head == q->entries_n);
         q->head = q->n = 0;
         q->entries_head = q->entries_n = 0;
+        log->next_apply_ms = log_now_ms() + DEFER_MS;
     }
 }
 
@@ -199,7 +221,7 @@ void effects_close(struct raftlog *log)
 
 static void on_timer(uv_timer_t *timer);
 
-/* Follow the core's deadline, or that of a lingering entry if it is earlier.
+/* Follow the core's deadline, or that of a lingering entry or a deferred apply if it is earlier.
  * The former mostly moves away, so the timer is left alone until it fires
  * too early.  A deadline that has passed fires in a millisecond, and turns in between must not
  * push it away again. */
@@ -209,6 +231,8 @@ static void rearm(struct raftlog *log, bool fired)
     const struct lingering *linger = &log->proposals.batching.linger;
     if (linger->commands > 0 && linger->until_us / 1000 + 1 < deadline)
         deadline = linger->until_us / 1000 + 1;
+    if (!effects_empty(log) && !log->apply_paused && log->next_apply_ms < deadline)
+        deadline = log->next_apply_ms;
     uint64_t now = log_now_ms();
     uint64_t want = deadline > now ? deadline : now + 1;
     if (!fired && log->timer_ms != 0 && log->timer_ms <= want)
@@ -265,7 +289,7 @@ void log_turn(struct raftlog *log)
             snapshots_turn(log);
             tick_if_due(log);
         }
-        if (effects_empty(log) || log->apply_paused || log_now_us() >= until_us)
+        if (!has_due_effects(log) || log_now_us() >= until_us)
             break;
     }
     log->turning = false;
@@ -278,8 +302,7 @@ void log_turn(struct raftlog *log)
     watch_lag(log);
     transport_flush(log->transport);
     rearm(log, false);
-    bool more = (!effects_empty(log) && !log->apply_paused) || log->open_group != NULL ||
-                log->proposals.batching.gathers;
+    bool more = has_due_effects(log) || log->open_group != NULL || log->proposals.batching.gathers;
     if (more != (uv_is_active((uv_handle_t *)&log->idle) != 0)) {
         int rv = more ? uv_idle_start(&log->idle, on_idle) : uv_idle_stop(&log->idle);
         assert(rv == 0);

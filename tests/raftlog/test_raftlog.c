@@ -69,6 +69,34 @@ static void a_follower_with_waiters_does_not_wait_for_a_heartbeat(void **state)
                     WRITES * l->config.heartbeat_ms / 2); /* virtual time */
 }
 
+/* All times are virtual. */
+static void a_follower_applies_in_batches_unless_somebody_waits(void **state)
+{
+    enum { WRITES = 20, DEFER_MS = 20 };
+    (void)state;
+    cluster_open(3);
+    struct node *l = await_leader(), *f = follower();
+    write_some(l, 1);
+    until(all_applied(1));
+    const uint32_t applies = f->applies;
+    for (int i = 0; i < WRITES; i++)
+        write_some(l, 1);
+    until(all_applied(1 + WRITES));
+    assert_in_range(f->applies - applies, 1, WRITES / 2);
+
+    const uint64_t started_ms = uv_hrtime() / 1000000;
+    for (int i = 0; i < WRITES; i++) {
+        write_some(l, 1);
+        assert_int_equal(read_from(f).count, l->state.count);
+    }
+    f->has_waiters = true;
+    for (int i = 0; i < WRITES; i++) {
+        write_some(l, 1);
+        until(f->state.count == l->state.count);
+    }
+    assert_in_range(uv_hrtime() / 1000000 - started_ms, 0, WRITES * DEFER_MS / 2);
+}
+
 static void proposals_of_one_turn_share_entries(void **state)
 {
     (void)state;
@@ -497,6 +525,7 @@ int main(int argc, char **argv)
         CLAIM(one_node_is_a_cluster),
         CLAIM(three_nodes_agree),
         CLAIM(a_follower_with_waiters_does_not_wait_for_a_heartbeat),
+        CLAIM(a_follower_applies_in_batches_unless_somebody_waits),
         CLAIM(proposals_of_one_turn_share_entries),
         CLAIM(proposals_of_a_crowd_share_entries),
         CLAIM(entries_linger_unless_their_clients_are_alone_or_all_waiting),
