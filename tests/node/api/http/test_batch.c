@@ -214,6 +214,16 @@ static void other_headers_are_those_of_the_batch(void **)
     reply_expect(reply, 200, "\"branchCount\":\"1\"");
 }
 
+static void a_quota_refuses_only_what_begins_a_transaction(void **)
+{
+    static const char header[] = "X-Assent-Namespace: small\r\n";
+    reply_expect(http_call(&h, 0, "POST", "/api/v1/quota", header,
+                           expand("{'openTransactions':1,'by':'ann','reason':'a test'}")),
+                 200, NULL);
+    expect_members(send_batch(1, header, OF(STEP("12", "a") "," STEP("13", "a") "," STEP("12", "b"))),
+                   "200 429:QUOTA_EXCEEDED 200", NULL);
+}
+
 static void send_and_hold(struct client *c, const char *pattern, uint64_t members)
 {
     const uint64_t before = fake_proposed(h.node[0].log);
@@ -290,6 +300,7 @@ int main(void)
         cmocka_unit_test(a_batch_has_up_to_64_members),
         cmocka_unit_test(keys_and_traces_belong_to_members),
         cmocka_unit_test(other_headers_are_those_of_the_batch),
+        cmocka_unit_test(a_quota_refuses_only_what_begins_a_transaction),
         cmocka_unit_test(each_member_says_whether_it_may_have_run),
         cmocka_unit_test(members_outlive_their_time_and_their_client),
     };
