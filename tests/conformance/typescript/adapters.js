@@ -65,6 +65,8 @@ const ADAPTERS = {
     const { CamelCasePlugin, Kysely, MysqlDialect, PostgresDialect, sql } = await import("kysely");
     const { adaptKysely } = await import("assent/kysely");
     const dbs = (await openPools(server)).map((pool) => {
+      // Kysely has no listener on the connections that it holds.
+      if (server.isPostgresql) pool.on("connect", (client) => client.on("error", (error) => console.error(error.message)));
       const dialect = server.isPostgresql ? new PostgresDialect({ pool }) : new MysqlDialect({ pool: pool.pool });
       return new Kysely({ dialect, plugins: [new CamelCasePlugin()] });
     });
