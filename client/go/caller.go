@@ -98,7 +98,7 @@ func (s *Service[Tx]) runCaller(ctx context.Context, options callerOptions, plan
 	}
 	c := s.makeCaller(ctx, options)
 	plan.role, plan.isolation = roleCaller, options.isolation
-	l, err := s.beginLocal(ctx, plan)
+	l, err := s.beginLocal(ctx, plan, c.transaction)
 	if err != nil {
 		return &OutcomeError{c.xid, ErrRolledBack, err}
 	}
@@ -108,7 +108,7 @@ func (s *Service[Tx]) runCaller(ctx context.Context, options callerOptions, plan
 			_ = c.rollBack(ctx, errPanic)
 		}
 	}()
-	err = work(&scope{ctx, c.transaction, l}, l)
+	err = work(&l.scope, l)
 	if ended := c.close(err); err == nil {
 		err = ended.failure
 	}
@@ -165,7 +165,15 @@ func (c *caller[Tx]) insertRow(ctx context.Context, mayTravelWithCommit bool) (e
 	if mayTravelWithCommit {
 		return nil
 	}
-	return l.runLast(ctx)
+	return c.reviewTable(l.runLast(ctx))
+}
+
+// reviewTable returns the error of the row's insert. A restore may have replaced the table that the service knows.
+func (c *caller[Tx]) reviewTable(err error) error {
+	if readSQLState(err) == nullViolation {
+		c.service.guardTable.forget()
+	}
+	return err
 }
 
 // tryRow does without a row if the transaction cannot have one, because it is read-only or has no service URL.
@@ -233,10 +241,7 @@ func (c *caller[Tx]) delegate(ctx context.Context) error {
 
 func (c *caller[Tx]) commit(ctx context.Context) error {
 	s, known := c.service, c.read()
-	if err := s.commitLocal(ctx, c.local); err != nil {
-		if readSQLState(err) == nullViolation { // a restore may have replaced the table
-			s.guardTable.forget()
-		}
+	if err := c.reviewTable(s.commitLocal(ctx, c.local)); err != nil {
 		if errors.Is(err, ErrRolledBack) || errors.Is(err, errEnded) {
 			return c.rollBack(ctx, err)
 		}

@@ -12,6 +12,7 @@ import (
 // local is a database transaction, with what the guard and the outbox must know about it.
 type local[Tx any] struct {
 	tx       Tx
+	scope    scope // the context of the application's function, which an ORM also keeps for its hooks
 	dialect  Dialect
 	executor Executor
 	session  Session  // nil if the application has begun the transaction, and after the end
@@ -98,9 +99,10 @@ func (s *Service[Tx]) findLocal(ctx context.Context) *local[Tx] {
 	return nil
 }
 
-// beginLocal must be followed by rollBackLocal, unless it fails.
-func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan) (_ *local[Tx], err error) {
+// beginLocal must be followed by rollBackLocal, unless it fails. Only a caller has a global transaction.
+func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan, global *transaction) (_ *local[Tx], err error) {
 	l := &local[Tx]{dialect: s.db.Dialect(), localPlan: plan}
+	l.scope = scope{ctx, global, l}
 	if plan.role != roleLibrary {
 		l.monitor = &Monitor{dialect: l.dialect}
 	}
@@ -109,7 +111,7 @@ func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan) (_ *local[
 	if plan.key.xid != "" && l.dialect == PostgreSQL {
 		options.First = new(first.makeStatement(plan.key, plan.initial))
 	}
-	if l.tx, l.session, err = s.db.Begin(ctx, options); err != nil {
+	if l.tx, l.session, err = s.db.Begin(&l.scope, options); err != nil {
 		return nil, err
 	}
 	l.executor = s.db.Unwrap(l.tx)
@@ -191,12 +193,12 @@ func (s *Service[Tx]) commitLocal(ctx context.Context, l *local[Tx]) error {
 func (s *Service[Tx]) runLocal(ctx context.Context, plan localPlan, work func(context.Context, *local[Tx]) error) (err error) {
 	s.activity.begin()
 	defer s.activity.end()
-	l, err := s.beginLocal(ctx, plan)
+	l, err := s.beginLocal(ctx, plan, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { err = s.rollBackLocal(ctx, l, err) }()
-	if err := l.closeWork(ctx, work(&scope{ctx, nil, l}, l)); err != nil {
+	if err := l.closeWork(ctx, work(&l.scope, l)); err != nil {
 		return err
 	}
 	return s.commitLocal(ctx, l)

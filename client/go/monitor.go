@@ -79,6 +79,8 @@ func (m *Monitor) Check(statement string) error {
 		}
 	case "commit", "end", "start":
 		return errOwnCommit
+	case "prepare": // PREPARE TRANSACTION
+		m.isSuspect = m.isSuspect || m.dialect == PostgreSQL
 	case "savepoint":
 		name, _ := cutWord(rest)
 		m.savepoints = append(m.savepoints, savepoint{name, m.steps})

@@ -110,7 +110,7 @@ func (s *sqlSession) Commit(ctx context.Context, last *Statement) error {
 // readSQLState knows the errors of pgx and lib/pq.
 func readSQLState(err error) string {
 	var coded interface{ SQLState() string }
-	if errors.As(err, &coded) {
+	if err != nil && errors.As(err, &coded) {
 		return coded.SQLState()
 	}
 	return ""

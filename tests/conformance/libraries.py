@@ -23,7 +23,7 @@ with Postgres() as server, Cluster(build) as cluster:
                    "SPECIFICATION": str(SOURCES / "docs/reference/core-protocol.md")}
     if "go" in languages:
         for folder in SOURCES / "client/go", HERE / "go":
-            subprocess.run(["go", "test", "-race", "-count=1", "-vet=off", "-timeout=5m", "./..."], cwd=folder, check=True)
+            subprocess.run(["go", "test", "-race", "-count=1", "-vet=off", "-timeout=15m", "./..."], cwd=folder, check=True)
     if "typescript" in languages:
         with MySql() as mariadb:
             cluster.call("PUT", "/resource/shop-mariadb", mariadb.resource)

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -126,11 +127,20 @@ func (s *session) Commit(ctx context.Context, last *assent.Statement) error {
 	}
 	err := s.sendCommit(ctx, last)
 	s.hasSentCommit = true
-	refusal, isRefusal := errors.AsType[*pgconn.PgError](err)
-	if (isRefusal && refusal.SeverityUnlocalized == "ERROR") || errors.Is(err, pgx.ErrTxCommitRollback) {
+	if isRefusal(err) {
 		return rolledBackError{err}
 	}
 	return err
+}
+
+// isRefusal is false for the errors with which a pooler or a distributed database reports a lost commit.
+func isRefusal(err error) bool {
+	const connectionException, operatorIntervention, completionUnknown = "08", "57", "40003"
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.SeverityUnlocalized == "ERROR" && e.Code != completionUnknown &&
+			!strings.HasPrefix(e.Code, connectionException) && !strings.HasPrefix(e.Code, operatorIntervention)
+	}
+	return errors.Is(err, pgx.ErrTxCommitRollback)
 }
 
 func (s *session) sendCommit(ctx context.Context, last *assent.Statement) error {

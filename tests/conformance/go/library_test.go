@@ -137,6 +137,27 @@ func TestAHandleOfPgxIsDeadAfterItsTransaction(t *testing.T) {
 	}
 }
 
+func TestTheGuardWorksInEachQueryModeOfPgx(t *testing.T) {
+	for _, mode := range []string{"cache_describe", "describe_exec", "exec", "simple_protocol"} {
+		pool := must(pgxpool.New(background, "default_query_exec_mode="+mode))
+		defer pool.Close()
+		service := must(assent.NewService(must(assentpgx.New(background, pool)), assent.Config{}))
+		var results []string
+		step := assent.Saga(service, "quote", func(_ context.Context, _ pgx.Tx, text string) (string, error) { return text, nil },
+			func(_ context.Context, _ pgx.Tx, call assent.Call[string, string]) error {
+				results = append(results, call.Result)
+				return nil
+			})
+		_, err := assent.CheckSteps(background, service, func(ctx context.Context, _ pgx.Tx) error {
+			_, err := step(ctx, `it's $1 \ é`)
+			return err
+		}, func() int { return 0 })
+		if err != nil || !slices.Equal(results, []string{`it's $1 \ é`}) {
+			t.Error(mode, results, err)
+		}
+	}
+}
+
 func TestStepsAndCallersHaveTheirIsolationLevels(t *testing.T) {
 	service, _ := startService(t)
 	read := func(_ context.Context, tx *sql.Tx, _ int) (level string, err error) {
