@@ -246,7 +246,8 @@ def a_table_without_results_sends_them_to_the_cluster(shop, _, id):
 def check_failure(shop, id):
     """The steps `book` and `hold` have run, and the second has failed."""
     check_end(shop, id, "ROLLED_BACK", list_undone(id))
-    book, hold = shop.world.call("GET", f"/transaction/{shop.world.find_xid(id)}")["branches"]
+    branches = shop.world.call("GET", f"/transaction/{shop.world.find_xid(id)}")["branches"]
+    book, hold = [branch for branch in branches if branch.get("cancelUrl")]  # a service in between may have claimed an id
     check((book["undo"], "failure" in book, hold["undo"]), ("UNDONE", False, "NO_WORK"))
     assert "the step was told to fail" in hold["failure"], hold
     assert 0 < book["ranUs"] <= hold["ranUs"], (book, hold)
