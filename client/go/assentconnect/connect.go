@@ -57,6 +57,10 @@ func ServerInterceptor(client *assent.Client) connect.ServerInterceptor {
 				return next(ctx, spec, stream)
 			}
 			defer joined.Close()
+			held := &heldStream{ServerStream: stream}
+			if spec.StreamType == connect.StreamTypeUnary {
+				stream = held
+			}
 			err := next(joined.Context, spec, stream)
 			vote, refusal := joined.Vote(translateError(err))
 			for name, values := range vote {
@@ -64,10 +68,23 @@ func ServerInterceptor(client *assent.Client) connect.ServerInterceptor {
 			}
 			if refusal != nil {
 				return translateRefusal(refusal)
+			} else if err == nil && held.reply != nil {
+				return held.ServerStream.Send(held.reply)
 			}
 			return err
 		}
 	}
+}
+
+// heldStream keeps the reply of a unary call until the vote, because Connect sends the trailers with it.
+type heldStream struct {
+	connect.ServerStream
+	reply any
+}
+
+func (s *heldStream) Send(reply any) error {
+	s.reply = reply
+	return nil
 }
 
 // ClientInterceptor lets each call join the transaction of its context, which commits only if its streams have been
