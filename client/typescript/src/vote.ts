@@ -48,6 +48,8 @@ function applyVote(transaction: Transaction, id: string, method: string, status:
     const failed = new URLSearchParams(vote["failed-step"]);
     const branch = failed.get("branch");
     if (isValid && branch) transaction.failedStep ??= { branch, message: failed.get("message") ?? "" };
+    // An incarnation proves the begin, which saves the claim.
+    if (isValid && /^[0-9a-v]{16}$/.test(vote.begun)) transaction.noteBegin(vote.begun);
     transaction.mayHaveBegun = true;
     const problem = isValid ? "without a vote" : "with contradictory headers";
     transaction.fail(new Error(`the request ${id} has got the status ${status} ${problem}. ${vote.refusal}`));
