@@ -169,7 +169,7 @@ test-application: programs
 test-thread: build-thread
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
-figures: ## measure all figures of docs/reference/performance.md (100 minutes on an idle machine; PARTS=sustained; BENCH_SECONDS=20; DTM_SERVER=/path/to/dtm)
+figures: ## measure all figures of docs/reference/performance.md (two hours on an idle machine; PARTS=sustained; BENCH_SECONDS=20; DTM_SERVER=/path/to/dtm)
 	@deploy/setup.sh build guard test integration
 	@$(call preset,release)
 	@$(call progress,release) assentd assentctl assent-demo assent-bench failover-probe
