@@ -100,7 +100,8 @@ func UseConsume(ctx context.Context, service *assent.Service[pgx.Tx], headers ma
 }
 
 func UseError(w http.ResponseWriter, err error) {
-	if refusal, ok := errors.AsType[*assent.Error](err); ok && refusal.Retryable {
+	var refusal *assent.Error
+	if errors.As(err, &refusal) && refusal.Retryable {
 		w.WriteHeader(http.StatusServiceUnavailable) // the provider sends its webhook again
 	}
 }
