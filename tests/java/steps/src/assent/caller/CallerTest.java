@@ -337,6 +337,17 @@ class CallerTest {
         assertEquals(List.of(true, "HEURISTIC"), List.of(shop.hasOrder(id), CLIENT.status(xid).outcome()));
     }
 
+    @ParameterizedTest
+    @CsvSource({"2", "3"})
+    void theConnectionRefusesACommitAfterAStep(int index) {
+        Instance shop = SHOPS.get(index);
+        requireCause("only its transaction manager", () -> shop.run(status -> {
+            order(shop);
+            assertThrows(SQLException.class, findConnection(shop)::commit);
+        }));
+        requireOutcome(shop, false);
+    }
+
     /** With JPA, the entity manager outlives the transaction, as that of open-in-view does. */
     @InEachShop
     void aRollbackIsReportedWithoutAConnection(Instance shop) {

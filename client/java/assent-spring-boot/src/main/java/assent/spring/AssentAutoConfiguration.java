@@ -48,7 +48,7 @@ public class AssentAutoConfiguration {
                 .clusterIdentity(properties.clusterIdentity())
                 .namespace(properties.namespace())
                 .application(environment.getProperty("spring.application.name"))
-                .propagationKeys(PropagationConfiguration.bind(environment).key())
+                .propagationKeys(PropagationConfiguration.Propagation.of(environment).key())
                 .timeout(properties.requestTimeout());
         if (properties.tokenFile() != null) {
             builder.tokenFile(Path.of(properties.tokenFile()));

@@ -25,10 +25,12 @@ public class PropagationConfiguration {
     /** The starter binds this too, and refuses a misspelt property. */
     public record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join,
             @DefaultValue List<String> required) {
+        public static Propagation of(Environment environment) {
+            return bind(environment);
+        }
     }
 
-    /** Not part of the API. */
-    public static Propagation bind(Environment environment) {
+    private static Propagation bind(Environment environment) {
         return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class);
     }
 

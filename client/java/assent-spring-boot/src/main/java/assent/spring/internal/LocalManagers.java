@@ -3,6 +3,7 @@ package assent.spring.internal;
 import assent.spring.web.SpringInternals;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
+import java.sql.Connection;
 import java.sql.SQLException;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
@@ -15,6 +16,8 @@ import org.springframework.util.ReflectionUtils;
 public final class LocalManagers {
     private static final Field IS_ACTIVE =
             SpringInternals.findField(ConnectionHolder.class.getName(), "transactionActive", boolean.class);
+    private static final Method SET_CONNECTION =
+            ReflectionUtils.findMethod(ConnectionHolder.class, "setConnection", Connection.class);
 
     private LocalManagers() {
     }
@@ -33,6 +36,12 @@ public final class LocalManagers {
 
     public static boolean isLentByOrm(ConnectionHolder holder) {
         return holder.getConnectionHandle() != null && !(holder.getConnectionHandle() instanceof SimpleConnectionHandle);
+    }
+
+    /** Spring's JDBC manager, and all who ask for the transaction's connection, use this one from now on. */
+    public static void replaceConnection(ConnectionHolder holder, Connection connection) {
+        ReflectionUtils.makeAccessible(SET_CONNECTION);
+        ReflectionUtils.invokeMethod(SET_CONNECTION, holder, connection);
     }
 
     /** A router without a current target may be unable to say what it wraps. */

@@ -103,7 +103,7 @@ final class CallerLink implements TransactionSynchronization {
         } else if (phase == Phase.OPEN && global == null) {
             payload = engine.rows().describeCaller();
             begin();
-            decision.transaction.setListeners(this::openRow, () -> {
+            decision.transaction.setListeners(this::noteWork, () -> {
                 if (!lacksCluster()) {
                     openRow();
                 }
@@ -139,6 +139,13 @@ final class CallerLink implements TransactionSynchronization {
             connection.getMetaData(); // a lazy proxy takes its connection only now
         } catch (SQLException e) {
             throw StepScope.translate(e);
+        }
+    }
+
+    private void noteWork() {
+        openRow();
+        if (row != null && global.countCalls() == 1) {
+            new CommitBarrier(connection, global, () -> phase == Phase.OPEN).install(listener.source());
         }
     }
 

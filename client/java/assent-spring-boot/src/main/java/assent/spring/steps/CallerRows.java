@@ -34,8 +34,8 @@ record CallerRows(StepRunner runner) {
 
     /** The query for the decision's row. {@code payload} must be complete. */
     CallerQuery describeQuery(LocalDecision decision, JsonNode payload) {
-        return runner.transactions.describeQuery(decision.branch(), runner.settings.findUrl() + StepRunner.PATH + CallerQuery.NAME,
-                payload);
+        return runner.transactions.describeQuery(decision.branch(),
+                runner.settings.findUrl() + StepRunner.PATH + CallerQuery.NAME, payload);
     }
 
     /** Announces the query if the cluster can send it, and if the row's database is known without a statement. */

@@ -4,29 +4,23 @@ import assent.spring.internal.BootClasses;
 import assent.spring.internal.LocalManagers;
 import assent.spring.internal.jpa.EntityManagers;
 import java.lang.System.Logger.Level;
-import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
 import javax.sql.DataSource;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.springframework.beans.DirectFieldAccessor;
-import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.JdbcTransactionObjectSupport;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.vendor.HibernateJpaDialect;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.support.DefaultTransactionStatus;
-import org.springframework.util.ReflectionUtils;
 
 /**
  * Returns the connection of a transaction that has ended to its pool. Spring has no hook after its own release, and with
  * open-in-view Hibernate keeps the connection until the end of the request. Later code gets another one on demand.
  */
 final class ConnectionRelease {
-    private static final Method SET_CONNECTION =
-            ReflectionUtils.findMethod(ConnectionHolder.class, "setConnection", Connection.class);
-
     private ConnectionRelease() {
     }
 
@@ -55,8 +49,7 @@ final class ConnectionRelease {
         lazy.setDefaultTransactionIsolation(Connection.TRANSACTION_READ_COMMITTED); // or it would ask the database
         Connection substitute = lazy.getConnection();
         substitute.setAutoCommit(false);
-        ReflectionUtils.makeAccessible(SET_CONNECTION);
-        ReflectionUtils.invokeMethod(SET_CONNECTION, transaction.getConnectionHolder(), substitute);
+        LocalManagers.replaceConnection(transaction.getConnectionHolder(), substitute);
         try (connection) {
             if (hadAutoCommit) {
                 connection.setAutoCommit(true);

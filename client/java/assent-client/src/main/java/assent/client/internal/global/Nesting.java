@@ -37,7 +37,8 @@ public final class Nesting {
         this.invitation = invitation;
         this.defers = defers;
         this.xid = invitation.nestedXid();
-        this.registrar = new Registrar(defers ? client.failFast(Registrar.NO_LIMIT) : client, invitation.parent(), invitation.incarnation());
+        this.registrar = new Registrar(defers ? client.failFast(Registrar.NO_LIMIT) : client, invitation.parent(),
+                invitation.incarnation());
         registrar.parseLabels(labels);
     }
 
