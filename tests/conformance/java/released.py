@@ -28,14 +28,23 @@ def install_old_library(cache: Path, folder: Path) -> list[str]:
     return [str(jar) for jar in cache.glob(f"repository/assent/*/{VERSION}/*.jar")]
 
 
+def compile_old_service(folder: Path, jars: list[str]) -> str:
+    """Returns its class path."""
+    archive = subprocess.check_output(["git", "-C", SOURCES, "archive", COMMIT, "tests/conformance/java/src"])
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    subprocess.run(["javac", "-proc:none", "-parameters", "-cp", ":".join(jars), "-d", folder / "old",
+                    *folder.glob("tests/**/*.java")], check=True)
+    return ":".join([str(folder / "old"), *jars])
+
+
 def build_commands(folder: Path) -> dict[str, list[str]]:
-    """Both run the same classes.  The suite may be running too, so the jars go to another folder than its."""
+    """Each has the service of its release.  The suite may be running too, so the jars go to another folder than its."""
     *options, path, main_class = command = json.loads(subprocess.check_output([HERE / "prepare", folder]))
     use_repository(cache := SOURCES / "build/java")
     with lock_folder(cache):
         jars = install_old_library(cache, folder)
-    others = [entry for entry in path.split(":") if "/repository/assent/" not in entry]
-    return {"new": command, "old": [*options, ":".join(jars + others), main_class]}
+    others = [entry for entry in path.split(":") if entry.endswith(".jar") and "/repository/assent/" not in entry]
+    return {"new": command, "old": [*options, compile_old_service(folder, jars + others), main_class]}
 
 
 def main(build: Path, commands: dict[str, list[str]]) -> None:
