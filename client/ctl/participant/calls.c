@@ -230,6 +230,7 @@ static struct curl_slist *make_headers(const struct participant *participant, co
     call_headers_fill(&own, &identity);
     for (uint32_t i = 0; i < own.count; i++)
         add_header(&list, own.header[i].name, own.header[i].value);
+    add_header(&list, "Assent-Body", bytes_of("payload"));
     add_signature(&list, participant, call, identity, body);
     for (const struct curl_slist *user = participant->headers; user != NULL; user = user->next)
         add_header(&list, user->data, bytes_trimmed(bytes_of(strchr(user->data, ':') + 1)));

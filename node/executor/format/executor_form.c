@@ -84,7 +84,7 @@ bool call_is_broker_step(const struct sm_work *work)
     return broker_url_is(work->url) && bytes_equal(work->mode, bytes_of("SAGA"));
 }
 
-/* The header Assent-Body, which tells a step from other messages, and its payload from results. */
+/* The header Assent-Body, which tells a payload from results, and at a broker a step from other messages. */
 static const char *describe_body(const struct call_form *f, const struct sm_work *work)
 {
     return f->envelope.size > 0 ? "envelope" : work->content.base64 ? "binary" : "payload";
@@ -104,7 +104,7 @@ static void put_own(struct call_form *f, const struct sm_work *work)
     call_headers_fill(&f->own, &identity);
     for (uint32_t i = 0; i < f->own.count; i++)
         call_form_header(f, bytes_of(f->own.header[i].name), f->own.header[i].value);
-    if (call_is_broker_step(work))
+    if (broker_url_is(work->url) ? call_is_broker_step(work) : !f->request.grpc && !f->jsonrpc)
         call_form_header(f, bytes_of("Assent-Body"), bytes_of(describe_body(f, work)));
     if (work->prepared_id.size > 0)
         call_form_header(f, bytes_of("Assent-Prepared-Id"), work->prepared_id);

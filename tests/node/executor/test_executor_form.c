@@ -200,6 +200,7 @@ static void native_calls_carry_everything_in_headers(void **state)
         assert_string_equal(header(&f, "Assent-Token"), "77");
         assert_string_equal(header(&f, "Assent-Attempt"), "3");
         assert_string_equal(header(&f, "Assent-Mode"), "XA");
+        assert_string_equal(header(&f, "Assent-Body"), "payload");
         assert_string_equal(header(&f, "traceparent"), TRACE);
         assert_null(header(&f, "Assent-Signature"));
         assert_null(header(&f, "Assent-Prepared-Id"));
@@ -225,6 +226,7 @@ static void native_calls_carry_everything_in_headers(void **state)
     w.url = bytes_of("kafka://events/orders");
     assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
     assert_null(header(&f, "Assent-Mode"));
+    assert_null(header(&f, "Assent-Body"));
     call_form_close(&f);
 }
 
@@ -288,6 +290,7 @@ static void json_rpc_branches_get_one_object(void **state)
         w.payload = bytes_of(rows[i].payload);
         assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
         assert_true(f.jsonrpc && f.request.keep_max > 0 && !f.request.get);
+        assert_null(header(&f, "Assent-Body"));
         assert_true(text_is(f.request.url, rows[i].url)); /* nothing is appended */
         assert_string_equal(f.body, rows[i].body);
         assert_int_equal(f.request.body.size, strlen(f.body));
