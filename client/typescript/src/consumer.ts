@@ -1,11 +1,11 @@
 import type { IncomingHttpHeaders } from "node:http";
 
 import { runCaller, type TransactionOptions } from "./caller.js";
-import type { Acknowledgement, Fields } from "./client.js";
+import type { Acknowledgement } from "./client.js";
 import { readContext } from "./context.js";
 import type { Core } from "./core.js";
 import { AssentError, hasCode, Refused, RolledBack } from "./errors.js";
-import { type Outcome, runAction, runCall, type StepHandlers } from "./guard.js";
+import { type Outcome, readEnvelope, runAction, runCall, type StepHandlers } from "./guard.js";
 import { describeFinish, Local, STATE } from "./local.js";
 import { isName } from "./outbox.js";
 import { readHeader, readId } from "./signature.js";
@@ -89,11 +89,8 @@ export async function handleStep<Tx, A, R>(
   }
   if (readId(headers, "namespace") !== core.client.settings.namespace)
     throw new TypeError("the step is of another namespace");
-  const run = async (local: Local<Tx>): Promise<Outcome | undefined> => {
-    const parsed: unknown = JSON.parse(Buffer.from(body).toString() || "null");
-    const { payload, result } = form === "envelope" ? (parsed as Fields) : { payload: parsed, result: undefined };
-    return runCall(local, key, headers, handlers, payload as A, result as R);
-  };
+  const run = async (local: Local<Tx>): Promise<Outcome | undefined> =>
+    runCall(local, key, headers, handlers, readEnvelope(headers, Buffer.from(body)));
   const outcome = await core.table
     .locate()
     .then(() => Local.run(core.database, run))

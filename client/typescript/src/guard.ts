@@ -1,19 +1,27 @@
 // The guard of a saga's step or a message, which a broker or an HTTP call has delivered.
 import type { IncomingHttpHeaders } from "node:http";
 
-import type { Acknowledgement } from "./client.js";
+import type { Acknowledgement, Fields } from "./client.js";
 import { Refused } from "./errors.js";
 import { describeFinish, type Local, type RowKey, STATE } from "./local.js";
 import { readHeader } from "./signature.js";
 import { type Callback, copyResult } from "./step.js";
 
 export interface StepHandlers<Tx, A, R> {
-  /** It declines by throwing `Refused`. */
-  action: (tx: Tx, payload: A) => Promise<R>;
+  /** It declines by throwing `Refused`. The `results` are those that the step's `useResults` names. */
+  action: (tx: Tx, payload: A, results: Fields) => Promise<R>;
   compensate: Callback<Tx, A, R>;
 }
 
 export type Outcome = Pick<Acknowledgement, "outcome" | "result" | "error" | "token">;
+
+/** What a call carries. A step that only waits has its acknowledged `result` here. */
+export interface Envelope {
+  payload: unknown;
+  payloadBase64?: string;
+  result?: unknown;
+  results?: Fields;
+}
 
 /** The action has succeeded, but its row is lost. */
 export class LostRow extends Error {}
@@ -69,23 +77,31 @@ async function runCompensation<Tx>(
   return { outcome: "success" };
 }
 
-/** Runs the action or the compensation that the headers name. `acknowledged` is the result of a step that only waits. */
+/** Relies on the header, because a payload may have the members of an envelope. */
+export function readEnvelope(headers: IncomingHttpHeaders, body: Buffer, isJson = true): Envelope {
+  const parse = (): unknown => JSON.parse(body.toString() || "null"); // a tombstone has no body
+  if (readHeader(headers, "body") !== "envelope") return { payload: isJson ? parse() : body };
+  const envelope = parse() as Envelope;
+  if (envelope.payloadBase64 !== undefined) envelope.payload = Buffer.from(envelope.payloadBase64, "base64");
+  return envelope;
+}
+
+/** Runs the action or the compensation that the headers name. */
 export function runCall<Tx, A, R>(
   local: Local<Tx>,
   key: RowKey,
   headers: IncomingHttpHeaders,
   handlers: StepHandlers<Tx, A, R>,
-  argument: A,
-  acknowledged: R,
+  envelope: Envelope,
 ): Promise<Outcome | undefined> {
-  const token = Number(readHeader(headers, "token"));
+  const [token, argument] = [Number(readHeader(headers, "token")), envelope.payload as A];
   // The repetition of a message has the same token, so its refusal must not be final.
   if (readHeader(headers, "op") === "action")
     return runAction(
       local,
       key,
       token,
-      (tx) => handlers.action(tx, argument),
+      (tx) => handlers.action(tx, argument, envelope.results ?? {}),
       readHeader(headers, "mode") !== "MESSAGE",
     );
   const compensate = async (tx: Tx, result: unknown): Promise<void> => {
@@ -93,6 +109,6 @@ export function runCall<Tx, A, R>(
   };
   // This is the only call of a step that has waited for an acknowledgement, so its row is that of an action.
   if (readHeader(headers, "acknowledged") === "true")
-    return runAction(local, key, token, (tx) => compensate(tx, acknowledged), false);
+    return runAction(local, key, token, (tx) => compensate(tx, envelope.result), false);
   return runCompensation(local, key, token, readHeader(headers, "action") === "SUCCESS", compensate);
 }

@@ -2,12 +2,13 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:
 
 import type { Core } from "./core.js";
 import { Refused } from "./errors.js";
-import { LostRow, runCall, type StepHandlers } from "./guard.js";
+import { LostRow, readEnvelope, runCall, type StepHandlers } from "./guard.js";
 import { type Answer, listTargets, serveCall } from "./http.js";
 import { Local, type RowKey } from "./local.js";
 import { deriveSenderKey, readHeader, readId, verifyCall } from "./signature.js";
 
 const MAX_XID_BYTES = 110;
+const JSON_TYPE = /^application\/([\w.-]+\+)?json\b/i;
 const CONTROL_WORDS: unknown[] = ["FAILURE", "ONGOING"];
 
 export interface ReceiverOptions<Tx, A, R> extends Partial<StepHandlers<Tx, A, R>> {
@@ -45,16 +46,10 @@ export function buildKey(headers: IncomingHttpHeaders): RowKey {
   return { xid: `${xid.slice(0, read)}\x1f${scope}`, branch: readId(headers, "branch") };
 }
 
-/** A tombstone has no body. */
-function parsePayload(headers: IncomingHttpHeaders, body: Buffer): unknown {
-  if (!/^application\/([\w.-]+\+)?json\b/i.test(headers["content-type"] ?? "application/json")) return body;
-  return JSON.parse(body.toString() || "null");
-}
-
 function completeHandlers<Tx>({ action, compensate }: Receiver<Tx>): StepHandlers<Tx, unknown, unknown> {
   return {
-    async action(tx, payload): Promise<unknown> {
-      const result = await action(tx, payload);
+    async action(tx, payload, results): Promise<unknown> {
+      const result = await action(tx, payload, results);
       const members = Object(result) as { result?: unknown; dtm_result?: unknown };
       if ([result, members.result, members.dtm_result].some((word) => CONTROL_WORDS.includes(word)))
         throw new TypeError("the cluster would not take this result for a success: throw Refused to decline");
@@ -84,12 +79,13 @@ export function serveReceiver<Tx>(
     const [key, op] = [buildKey(headers), readHeader(headers, "op")];
     if (!xid || !key.branch || !["action", "compensate"].includes(op) || !/^\d*$/.test(readHeader(headers, "token")))
       return [400, "the call is neither a message nor a step of a saga"];
-    const payload = parsePayload(headers, body);
-    const acknowledged = (payload as { result?: unknown } | null)?.result;
+    if (!["payload", "binary", "envelope"].includes(readHeader(headers, "body")))
+      return [400, "the call's Assent-Body is not payload, binary or envelope"];
+    const envelope = readEnvelope(headers, body, JSON_TYPE.test(headers["content-type"] ?? "application/json"));
     await core.table.locate();
     try {
       const outcome = await Local.run(core.database, (local) =>
-        runCall(local, key, headers, completeHandlers(receiver), payload, acknowledged),
+        runCall(local, key, headers, completeHandlers(receiver), envelope),
       );
       if (outcome?.outcome !== "success") return [409, outcome?.error ?? "a later call has overtaken this one"];
       return [200, JSON.stringify(outcome.result) ?? "", { "content-type": "application/json" }];

@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { getXid, Service } from "assent";
+import { getXid, Refused, Service } from "assent";
 import { adaptPg } from "assent/pg";
 import pg from "pg";
 
@@ -228,4 +228,28 @@ test("a consumer's row is pruned only after its retention", LIMIT, async (t) => 
   await new GuardTable(adaptPg(callers, steps), service.client).prune(t.signal);
   const { rows } = await callers.query("select xid from assent_branch where branch = 'consumer:kept' order by xid");
   assert.deepEqual(rows, [{ xid: "always" }, { xid: "long" }]);
+});
+
+test("a receiver tells a payload from an envelope by the header", LIMIT, async (t) => {
+  const { service, url } = await startService(t);
+  const calls = [];
+  service.declareReceiver("/steps", {
+    async action(_, payload, results) {
+      calls.push([payload, results]);
+      if (Buffer.isBuffer(payload)) throw new Refused("no");
+      return 7;
+    },
+    compensate: async (_, { argument, result }) => calls.push([argument, result]),
+  });
+  const payload = { payload: 1, resultKind: "JSON", result: 2, results: { first: 3 } };
+  const urls = { actionUrl: `${url}/steps`, compensateUrl: `${url}/steps` };
+  const steps = [{ ...urls, branch: "first", payload, keepResult: true }, { ...urls, payloadBase64: "/wA=", useResults: ["first"] }];
+  const { xid } = await service.client.submit({ steps });
+  await waitUntil(t, async () => (await service.client.request("GET", `/transaction/status/${xid}`)).status === "ROLLED_BACK");
+  assert.deepEqual(calls, [[payload, {}], [Buffer.from([255, 0]), { first: 7 }], [payload, 7]]);
+
+  service.declareReceiver("/open", { action: assert.fail, acceptsUnsigned: true });
+  const headers = { "assent-xid": xid, "assent-branch": "third", "assent-op": "action" };
+  const response = await fetch(`${url}/open`, { method: "POST", headers, body: "1" });
+  assert.deepEqual([response.status, /Assent-Body/.test(await response.text())], [400, true]);
 });
