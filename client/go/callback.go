@@ -119,7 +119,7 @@ func (l *local[Tx]) readStepResult(ctx context.Context) (json.RawMessage, error)
 func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op string, key rowKey, body []byte) (hasUndone bool, err error) {
 	callback, role, state := declared.cancel, roleCompensation, stateCompensated
 	if op == "confirm" && declared.confirm != nil {
-		callback, role, state = declared.confirm, roleOther, stateConfirmed
+		callback, role, state = declared.confirm, roleConfirm, stateConfirmed
 	} else if op != "cancel" {
 		return false, errors.New("assent: the step has no such callback")
 	}

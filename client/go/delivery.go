@@ -19,6 +19,7 @@ type delivery struct {
 	report       Acknowledgement
 	key          rowKey
 	payload      json.RawMessage
+	isBinary     bool // the payload need not be JSON
 	hasSucceeded bool // the action of this compensation
 	onlyWaited   bool // the step of this compensation has no action, and result was acknowledged
 	isFenced     bool // a token that is smaller than the row's refuses the call
@@ -48,27 +49,44 @@ func adaptFunctions[Tx, A, R any](action func(context.Context, Tx, A) (R, error)
 	return deliveryFunctions[Tx]{adapted, decodeCall(compensate), keepsResult}
 }
 
-func readDelivery(header http.Header, key rowKey, body []byte) delivery {
+func readDelivery(header http.Header, key rowKey) delivery {
 	report := Acknowledgement{XID: readID(header, "Assent-Xid"), Branch: key.branch, Op: header.Get("Assent-Op"),
 		Incarnation: header.Get("Assent-Incarnation")}
-	return delivery{report: report, key: key, payload: body, hasSucceeded: header.Get("Assent-Action") == "SUCCESS",
+	return delivery{report: report, key: key, hasSucceeded: header.Get("Assent-Action") == "SUCCESS",
 		onlyWaited: header.Get("Assent-Acknowledged") == "true"}
 }
 
+// readBody relies on the header, because a payload may have the members of an envelope.
+func (d *delivery) readBody(header http.Header, body []byte) error {
+	switch form := header.Get("Assent-Body"); form {
+	case "payload", "binary":
+		d.payload, d.isBinary = body, form == "binary"
+		return nil
+	case "envelope":
+		var envelope struct {
+			Payload, Result json.RawMessage
+			PayloadBase64   []byte
+		}
+		err := json.Unmarshal(body, &envelope)
+		if d.payload, d.result = envelope.Payload, envelope.Result; envelope.PayloadBase64 != nil {
+			d.payload, d.isBinary = envelope.PayloadBase64, true
+		}
+		return err
+	}
+	return errors.New("assent: this is no call of a saga or a message: its Assent-Body is not payload, binary or envelope")
+}
+
 func (s *Service[Tx]) parseDelivery(header http.Header, body []byte) (d delivery, err error) {
-	op, form := header.Get("Assent-Op"), header.Get("Assent-Body")
-	d = readDelivery(header, rowKey{header.Get("Assent-Guard-Key"), readID(header, "Assent-Branch")}, body)
+	d = readDelivery(header, rowKey{header.Get("Assent-Guard-Key"), readID(header, "Assent-Branch")})
 	d.report.Token, err = strconv.ParseInt(header.Get("Assent-Token"), 10, 64)
-	if err != nil || d.key.xid == "" || (op != "action" && op != "compensate") || (form != "payload" && form != "envelope") {
-		return d, errors.New("assent: the message is no step of a saga: it lacks Assent-Op, -Body, -Token or -Guard-Key")
+	if op := d.report.Op; err != nil || d.key.xid == "" || (op != "action" && op != "compensate") {
+		return d, errors.New("assent: the message is no step of a saga: it lacks Assent-Op, -Token or -Guard-Key")
 	}
 	if namespace := readID(header, "Assent-Namespace"); namespace != s.config.Namespace {
 		return d, fmt.Errorf("assent: the step needs a service of the namespace %q", namespace)
 	}
-	if form == "envelope" {
-		var envelope struct{ Payload, Result json.RawMessage }
-		err = json.Unmarshal(body, &envelope)
-		d.payload, d.result = envelope.Payload, envelope.Result
+	if err = d.readBody(header, body); err == nil && d.isBinary {
+		err = errors.New("assent: the payload of a step from a broker must be JSON")
 	}
 	return d, err
 }
@@ -132,7 +150,7 @@ func (s *Service[Tx]) runDelivery(ctx context.Context, d *delivery, functions de
 		s.guardTable.forget()
 		return errors.New("assent: the result needs a column, so run: alter table assent_branch add column result text")
 	}
-	plan, run := localPlan{role: roleOther, key: d.key, initial: row{-stateDone, d.report.Token}}, (*local[Tx]).runAction
+	plan, run := localPlan{role: roleDelivery, key: d.key, initial: row{-stateDone, d.report.Token}}, (*local[Tx]).runAction
 	if d.report.Op != "action" {
 		if d.report.Outcome, run = "success", (*local[Tx]).compensateWait; !d.onlyWaited {
 			plan.initial.state, run = stateBarred, (*local[Tx]).compensate

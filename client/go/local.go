@@ -43,7 +43,8 @@ const (
 	roleCaller              // also a consumer
 	roleStep
 	roleCompensation
-	roleOther
+	roleConfirm
+	roleDelivery // of a saga's step
 )
 
 // adapt replaces each ? by the dialect's placeholder.

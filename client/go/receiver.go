@@ -66,7 +66,7 @@ func Receive[Tx, A, R any](s *Service[Tx], action func(context.Context, Tx, A) (
 				return err
 			})
 		} else {
-			err = s.runDelivery(r.Context(), &d, functions)
+			err = s.runDelivery(r.Context(), &d, functions.refuseControlWords())
 		}
 		s.respondToCall(r.Context(), w, d, err)
 	})
@@ -98,18 +98,32 @@ func makeScopedKey(header http.Header) rowKey {
 }
 
 func parseCall(header http.Header, body []byte) (d delivery, err error) {
-	d = readDelivery(header, makeScopedKey(header), body)
+	d = readDelivery(header, makeScopedKey(header))
 	d.isFenced = true
 	d.report.Token, err = strconv.ParseInt("0"+header.Get("Assent-Token"), 10, 64)
 	if op := d.report.Op; err != nil || d.report.XID == "" || d.report.Branch == "" || (op != "action" && op != "compensate") {
 		return d, errors.New("the call is no message or step of a saga: check Assent-Xid, -Branch, -Op and -Token")
 	}
-	var members map[string]json.RawMessage
-	if json.Unmarshal(body, &members) == nil && members["payload"] != nil && (members["resultKind"] != nil || members["results"] != nil) &&
-		header.Get("Assent-Mode") != "MESSAGE" { // only a saga's call can be an envelope
-		d.payload, d.result = members["payload"], members["result"]
+	err = d.readBody(header, body)
+	return d, err
+}
+
+// refuseControlWords keeps an action from committing if the cluster would read its response as a refusal or a delay.
+func (f deliveryFunctions[Tx]) refuseControlWords() deliveryFunctions[Tx] {
+	action := f.action
+	f.action = func(ctx context.Context, tx Tx, payload json.RawMessage) (json.RawMessage, error) {
+		result, err := action(ctx, tx, payload)
+		var value any
+		_ = json.Unmarshal(result, &value)
+		members, _ := value.(map[string]any)
+		for _, word := range []any{value, members["result"], members["dtm_result"]} {
+			if word == "FAILURE" || word == "ONGOING" {
+				return nil, errors.New("assent: the cluster would not take this result for a success: return ErrRefused to decline")
+			}
+		}
+		return result, err
 	}
-	return d, nil
+	return f
 }
 
 func (c *Client) respondToCall(ctx context.Context, w http.ResponseWriter, d delivery, err error) {

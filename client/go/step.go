@@ -52,11 +52,16 @@ func StepIsolation(level sql.IsolationLevel) StepOption {
 }
 
 // StepID returns a text that is the same in one call of a step and in its callbacks, for use as an idempotency key.
+// That also holds for the functions of Receive, HandleStep and Consume. Elsewhere the text is empty.
 func (s *Service[Tx]) StepID(ctx context.Context) string {
-	if l := s.findLocal(ctx); l != nil && l.role != roleCaller {
+	switch l := s.findLocal(ctx); {
+	case l == nil || l.key.xid == "":
+		return ""
+	case l.role == roleDelivery || l.role == roleCaller: // other sagas or messages have the same branch
+		return "step-" + signLines(l.key.xid, l.key.branch)[:32]
+	default:
 		return l.key.branch
 	}
-	return ""
 }
 
 type step[Tx any] struct {

@@ -27,14 +27,18 @@ var background = context.Background()
 func startService(t *testing.T) (*assent.Service[*sql.Tx], *sql.DB) {
 	callers, steps := must(sql.Open("pgx", "")), must(sql.Open("pgx", ""))
 	steps.SetMaxOpenConns(1)
+	return startServiceWith(t, assent.SQL(assent.PostgreSQL, callers, steps)), steps
+}
+
+func startServiceWith[Tx any](t *testing.T, database assent.Database[Tx]) *assent.Service[Tx] {
 	server := httptest.NewUnstartedServer(nil)
-	service := must(assent.NewService(assent.SQL(assent.PostgreSQL, callers, steps), assent.Config{Resource: "shop",
+	service := must(assent.NewService(database, assent.Config{Resource: "shop",
 		Endpoints: []string{os.Getenv("NODE_ADDRESS")}, Keys: []string{strings.Repeat("k", 32)}, URL: "http://" + server.Listener.Addr().String()}))
 	server.Config.Handler = service.Handler(http.NotFoundHandler())
 	server.Start()
 	t.Cleanup(server.Close)
 	t.Cleanup(service.Close)
-	return service, steps
+	return service
 }
 
 func doNothing[A, R any](context.Context, *sql.Tx, assent.Call[A, R]) error { return nil }

@@ -26,6 +26,7 @@ import (
 	"assent/assentgrpc"
 	"assent/assentpgx"
 	"assent/assentsqlx"
+	"conformance/store"
 )
 
 func UsePgx(ctx context.Context, pool *pgxpool.Pool) (*assent.Service[pgx.Tx], error) {
@@ -50,6 +51,12 @@ func UseGORM(db, stepDB *gorm.DB) (*assent.Service[*gorm.DB], error) {
 		return nil, err
 	}
 	return assent.NewService(database, assent.Config{})
+}
+
+func UseSqlc(ctx context.Context, service *assent.Service[*sql.Tx]) error {
+	return service.Transaction(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		return store.New(tx).AddItem(ctx, "atlas")
+	})
 }
 
 func UseEcho(service *assent.Service[pgx.Tx], reserve func(context.Context, string) (int, error)) {
