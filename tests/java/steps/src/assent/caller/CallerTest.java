@@ -843,6 +843,37 @@ class CallerTest {
         requireOutcome(shop, true);
     }
 
+    /** In the script, s is a step, r a request with a step, p one without, and the brackets are a savepoint that rolls back. */
+    @ParameterizedTest
+    @CsvSource({"0, [s]", "0, s[s]", "0, [r]s", "1, [s]", "1, s[r]", "2, p[s]", "2, s[s]s", "3, s[s]s"})
+    void aSavepointInSqlCannotUndoAStep(int index, String script) {
+        Instance shop = SHOPS.get(index);
+        requireCause("or a rollback to a savepoint", () -> runSavepointScript(shop, script));
+        requireOutcome(shop, false);
+    }
+
+    @InEachShop
+    void aSavepointInSqlWithoutAStepMayRollBack(Instance shop) {
+        runSavepointScript(shop, "[]ps[p]r[]");
+        assertEquals(List.of(true, 2), List.of(shop.hasOrder(id), shop.readCredit(id)));
+    }
+
+    private void runSavepointScript(Instance shop, String script) {
+        shop.run(status -> {
+            shop.insertOrder(id);
+            for (char action : script.toCharArray()) {
+                switch (action) {
+                    case '[' -> shop.sql.execute("savepoint mark");
+                    case ']' -> shop.sql.execute("rollback to savepoint mark");
+                    case 's' -> shop.steps.credit(id, NOTHING);
+                    case 'r' -> shop.call(shop, () -> shop.steps.credit(id, NOTHING));
+                    default -> shop.call(shop, () -> { });
+                }
+                xid = shop.findXid();
+            }
+        });
+    }
+
     @InEachShop
     void aCalledServiceCannotRollBackAroundItsStep(Instance shop) {
         Instance other = findOther(shop);

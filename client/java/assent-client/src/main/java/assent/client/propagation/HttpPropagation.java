@@ -355,11 +355,11 @@ public class HttpPropagation {
                 onDemand.recordIdleRequest(xid);
             }
             if (isIdle && !isRedirect(status)) { // a client does not report a redirect as an error
-                recordVote(begun, false);
+                recordEmptyVote(begun);
                 return;
             }
             if (status == NOT_FOUND && (xid + "=empty").equals(vote) && lacksVote(begun)) {
-                recordVote(begun, false);
+                recordEmptyVote(begun);
                 return;
             }
             String refusal = headers.apply(REFUSAL_HEADER);
@@ -369,7 +369,7 @@ public class HttpPropagation {
                     + (successful && onDemand != null ? ". A mock in a test must respond with Assent-Begun: false" : "");
             URI next = vote == null && refusal == null ? findRepetition(status, headers.apply("Location")) : null;
             if (next != null && (isIdle || claimXid() && lacksVote(begun))) {
-                recordVote(isIdle ? begun : null, false);
+                recordEmptyVote(isIdle ? begun : null);
                 transaction.children().expectRepetition(header,
                         new Children.Request(request.method(), next, request.body()), failure);
                 return;
@@ -394,6 +394,7 @@ public class HttpPropagation {
             } else if (hasWork || mayHaveWork && !isSafe(request.method())) {
                 enclosing.markCall(false);
             }
+            noteMethod(); // after the mark, so that one statement does for both
             String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
             if (outside != null) {
                 transaction.children().recordOutsideWrite(name + ": " + outside);
@@ -404,10 +405,18 @@ public class HttpPropagation {
         private boolean recordVote(String begun, boolean hasRunStep) {
             boolean mayHaveWork = onDemand == null || onDemand.recordVote(xid, begun, hasRunStep);
             transaction.children().recordVote(header);
+            return mayHaveWork;
+        }
+
+        private void recordEmptyVote(String begun) {
+            recordVote(begun, false);
+            noteMethod();
+        }
+
+        private void noteMethod() {
             if (!isSafe(request.method())) {
                 transaction.noteUnsafeRequest();
             }
-            return mayHaveWork;
         }
 
         /** Where the response asks for the request again, or null. */

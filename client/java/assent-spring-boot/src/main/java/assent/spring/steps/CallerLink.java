@@ -143,6 +143,9 @@ final class CallerLink implements TransactionSynchronization {
     }
 
     private void noteWork() {
+        if (row != null) {
+            row.addCall(global.countCalls() - 1);
+        }
         openRow();
         if (row != null && global.countCalls() == 1) {
             new CommitBarrier(connection, global, () -> phase == Phase.OPEN).install(listener.source());
@@ -216,7 +219,7 @@ final class CallerLink implements TransactionSynchronization {
             return;
         }
         openRow();
-        row.finish(); // it precedes the delegation, so a query waits for its lock
+        row.finish(global.countCalls()); // it precedes the delegation, so a query waits for its lock
         if (decision.needsRow() && decision.needsDelegation()) {
             decision.delegate(engine.rows().describeQuery(decision, payload));
             engine.rows().runner().reachability.noteResponse();

@@ -16,6 +16,9 @@ import java.util.List;
  * rollback. PostgreSQL compares their ids. Elsewhere that step inserts a marker, which gets the row's key before the commit, so
  * that the cluster's query does not wait for it. A savepoint would not do, because the release of an earlier one removes it.
  *
+ * <p>The transaction also holds the number of its steps and requests with work, which a rollback to a savepoint lowers. That
+ * number is a local setting in PostgreSQL, and elsewhere the marker's token.
+ *
  * @param table where the cluster's query looks for it, whatever schema the application has chosen since. It is
  *     unqualified only behind a router
  * @param localId PostgreSQL's id of the transaction; null in other databases
@@ -24,25 +27,47 @@ record CallerRow(Connection connection, String table, String xid, String branch,
     private static final String KEY = " where xid = ? and branch = ?";
     private static final String COLUMNS = " (xid, branch, state, token) ";
     private static final String LOCAL_ID = "pg_catalog.txid_current()::text";
+    private static final String SET_CALLS = "pg_catalog.set_config('assent.calls', ?, true)";
+    private static final String HAS_CALLS = "coalesce(pg_catalog.current_setting('assent.calls', true), '') = ?";
     private static final String MARKER = "!open";
     private static final String INTEGRITY_VIOLATION = "23";
 
-    static CallerRow open(Connection connection, String table, String xid, String branch) throws SQLException {
+    static CallerRow open(Connection connection, String table, String xid, String branch, int calls) throws SQLException {
         if (connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
-            List<String> id = OwnSql.OTHER.run(() -> Queries.findRow(connection, "select " + LOCAL_ID));
+            List<String> id = OwnSql.OTHER.run(() ->
+                    Queries.findRow(connection, "select " + LOCAL_ID + ", " + SET_CALLS, formatCalls(calls)));
             return new CallerRow(connection, table, xid, branch, id.get(0));
         }
-        String insert = "insert into " + table + COLUMNS + "values (?, ?, -1, 0)";
-        OwnSql.OTHER.run(() -> Queries.change(connection, insert, xid, branch + MARKER));
+        String insert = "insert into " + table + COLUMNS + "values (?, ?, -1, ?)";
+        OwnSql.OTHER.run(() -> Queries.change(connection, insert, xid, branch + MARKER, calls));
         return new CallerRow(connection, table, xid, branch, null);
     }
 
+    /** A setting that was never set, or has been rolled back, is empty. */
+    private static String formatCalls(int calls) {
+        return calls == 0 ? "" : String.valueOf(calls);
+    }
+
+    /** Adds one to the number of calls, which must still be {@code earlier}. */
+    void addCall(int earlier) {
+        requireIntact(() -> localId == null
+                ? Queries.change(connection, "update " + table + " set token = token + 1" + KEY + " and token = ?", xid,
+                        branch + MARKER, earlier) == 1
+                : Queries.findRow(connection, "select " + SET_CALLS + " where " + HAS_CALLS, formatCalls(earlier + 1),
+                        formatCalls(earlier)) != null);
+    }
+
     /** The last statement before the commit. */
-    void finish() {
+    void finish(int calls) {
+        requireIntact(() -> writeState(calls));
+    }
+
+    private void requireIntact(OwnSql.Work<Boolean> statement) {
         try {
-            if (!OwnSql.OTHER.run(this::writeState)) {
+            if (!OwnSql.OTHER.run(statement)) {
                 throw new AssentException("CONFLICT", "transaction " + xid + " rolls back, because the database has undone the "
-                        + "local work that called its first step, as after a deadlock. Let that exception pass", null);
+                        + "local work that called a step, as after a deadlock or a rollback to a savepoint. Let the exception "
+                        + "that led to it pass", null);
             }
         } catch (SQLException e) {
             throw !String.valueOf(e.getSQLState()).startsWith(INTEGRITY_VIOLATION) ? StepScope.translate(e)
@@ -51,13 +76,13 @@ record CallerRow(Connection connection, String table, String xid, String branch,
         }
     }
 
-    private boolean writeState() throws SQLException {
+    private boolean writeState(int calls) throws SQLException {
         if (localId == null) {
-            return Queries.change(connection, "update " + table + " set branch = ?, state = 1, update_time = now(6)" + KEY,
-                    branch, xid, branch + MARKER) == 1;
+            return Queries.change(connection, "update " + table + " set branch = ?, state = 1, token = 0, update_time = now(6)"
+                    + KEY + " and token = ?", branch, xid, branch + MARKER, calls) == 1;
         }
         return Queries.findRow(connection, "insert into " + table + COLUMNS + "select ?, ?, 1, 0 where " + LOCAL_ID
-                + " = ? returning " + Queries.DURABLE, xid, branch, localId) != null;
+                + " = ? and " + HAS_CALLS + " returning " + Queries.DURABLE, xid, branch, localId, formatCalls(calls)) != null;
     }
 
     /** After a rollback: whether the application had committed the local transaction of the first step by itself. */

@@ -71,7 +71,8 @@ record CallerRows(StepRunner runner) {
                 describeDatabase(payload, source, String.valueOf(connection.getCatalog()),
                         isUsual ? database.identity() : StepDatabases.findOrCreateIdentity(connection));
             }
-            return CallerRow.open(connection, isUsual ? database.table() : StepDatabases.TABLE, xid, decision.branch());
+            return CallerRow.open(connection, isUsual ? database.table() : StepDatabases.TABLE, xid, decision.branch(),
+                    decision.transaction.countCalls());
         } catch (SQLException e) {
             throw StepScope.translate(e);
         }
