@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.Test;
+import org.springframework.core.SpringVersion;
 
 class SpringInternalsTest {
     @Test
@@ -19,5 +20,8 @@ class SpringInternalsTest {
                     () -> SpringInternals.findField(owner, "renamed", boolean.class)).getMessage();
             assertTrue(message.contains(owner + ".renamed"), message);
         }
+        String message = assertThrows(IllegalStateException.class,
+                () -> SpringInternals.findMethod(SpringVersion.class, "renamed")).getMessage();
+        assertTrue(message.contains("SpringVersion.renamed"), message);
     }
 }

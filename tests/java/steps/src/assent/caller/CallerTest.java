@@ -64,6 +64,7 @@ import org.springframework.dao.DuplicateKeyException;
 import org.springframework.http.client.BufferingClientHttpRequestFactory;
 import org.springframework.http.client.ClientHttpRequestFactory;
 import org.springframework.http.client.HttpComponentsClientHttpRequestFactory;
+import org.springframework.http.client.InterceptingClientHttpRequestFactory;
 import org.springframework.http.client.JdkClientHttpRequestFactory;
 import org.springframework.http.client.JettyClientHttpRequestFactory;
 import org.springframework.http.client.ReactorClientHttpRequestFactory;
@@ -427,10 +428,13 @@ class CallerTest {
     /** Each of these clients follows redirects by itself. */
     static List<ClientHttpRequestFactory> listHttpClients() {
         reactor.netty.http.client.HttpClient netty = reactor.netty.http.client.HttpClient.create().followRedirect(true);
+        ClientHttpRequestFactory intercepting = new InterceptingClientHttpRequestFactory(new SimpleClientHttpRequestFactory(),
+                List.of((request, body, execution) -> execution.execute(request, body)));
         return List.of(new SimpleClientHttpRequestFactory(), new HttpComponentsClientHttpRequestFactory(),
                 new JdkClientHttpRequestFactory(HttpClient.newBuilder().followRedirects(HttpClient.Redirect.NORMAL).build()),
                 new JettyClientHttpRequestFactory(), new ReactorClientHttpRequestFactory(netty),
-                new BufferingClientHttpRequestFactory(new SimpleClientHttpRequestFactory()));
+                new BufferingClientHttpRequestFactory(new SimpleClientHttpRequestFactory()), intercepting,
+                new BufferingClientHttpRequestFactory(intercepting));
     }
 
     @ParameterizedTest

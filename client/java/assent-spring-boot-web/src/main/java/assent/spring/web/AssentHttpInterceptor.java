@@ -21,6 +21,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** {@code services} are the URLs below which services join. Other hosts get no header. */
     public AssentHttpInterceptor(HttpPropagation propagation, List<String> services) {
+        OriginBoundExecution.requireFields();
         this.propagation = propagation;
         this.services = services.stream().map(AssentHttpInterceptor::parseService).toList();
     }

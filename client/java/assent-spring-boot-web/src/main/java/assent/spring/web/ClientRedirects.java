@@ -43,6 +43,7 @@ final class ClientRedirects {
             case "ReactorClientHttpRequest" -> takeOverReactor(request);
             case "OkHttp3ClientHttpRequest" -> takeOverOkHttp(request);
             case "HttpComponentsClientHttpRequest" -> Apache.restrict(request);
+            case "InterceptingClientHttpRequest" -> OriginBoundExecution.takeOverInner(request);
             default -> takeOverWrapped(request);
         };
     }
@@ -97,8 +98,13 @@ final class ClientRedirects {
         List<Object> wrapped = new ArrayList<>();
         ReflectionUtils.doWithFields(request.getClass(), field -> wrapped.add(field.get(request)),
                 field -> ClientHttpRequest.class.isAssignableFrom(field.getType()) && field.trySetAccessible());
-        return wrapped.size() == 1 && wrapped.getFirst() instanceof ClientHttpRequest inner && inner != request
-                && takeOver(inner);
+        if (wrapped.size() == 1 && wrapped.getFirst() instanceof ClientHttpRequest inner && inner != request) {
+            return takeOver(inner);
+        } else if (request.getClass().getPackageName().equals(ClientHttpRequest.class.getPackageName())) {
+            throw SpringInternals.refuseVersion("may take the transaction's headers to another origin with "
+                    + request.getClass().getName());
+        }
+        return false;
     }
 
     private static Object readField(Object owner, String name) {

@@ -36,6 +36,10 @@ record OriginBoundExecution(ClientHttpRequestFactory factory, List<ClientHttpReq
     private static final int REDIRECTS_MAX = 20;
     private static final int TEMPORARY_REDIRECT = 307;
 
+    /** The first use of this class fails if Spring lacks one of those fields. */
+    static void requireFields() {
+    }
+
     /** Returns {@code given} if Spring's chain has not called the interceptor {@code current} itself. */
     @SuppressWarnings("unchecked")
     static ClientHttpRequestExecution replace(ClientHttpRequestExecution given, HttpRequest request, Object current) {
@@ -65,9 +69,6 @@ record OriginBoundExecution(ClientHttpRequestFactory factory, List<ClientHttpReq
         HttpMethod method = request.getMethod();
         for (int redirects = 0;; redirects++) {
             ClientHttpRequest sent = createRequest(request, uri, method, body);
-            if (FACTORY.getDeclaringClass().isInstance(sent)) { // the factory has interceptors of its own
-                return replaceInner(sent).execute(sent, method.equals(request.getMethod()) ? body : new byte[0]);
-            }
             boolean follows = ClientRedirects.takeOver(sent);
             ClientHttpResponse response = sent.execute();
             int status = response.getStatusCode().value();
@@ -82,10 +83,14 @@ record OriginBoundExecution(ClientHttpRequestFactory factory, List<ClientHttpReq
         }
     }
 
+    /** For the request of a factory that has interceptors of its own. Returns false, since it follows redirects by itself. */
     @SuppressWarnings("unchecked")
-    private static OriginBoundExecution replaceInner(ClientHttpRequest inner) {
-        return new OriginBoundExecution((ClientHttpRequestFactory) ReflectionUtils.getField(FACTORY, inner),
-                (List<ClientHttpRequestInterceptor>) ReflectionUtils.getField(INTERCEPTORS, inner));
+    static boolean takeOverInner(ClientHttpRequest inner) {
+        OriginBoundExecution execution = new OriginBoundExecution((ClientHttpRequestFactory) ReflectionUtils.getField(FACTORY,
+                inner), (List<ClientHttpRequestInterceptor>) ReflectionUtils.getField(INTERCEPTORS, inner));
+        ClientHttpRequestInterceptor only = (request, body, rest) -> execution.execute(request, body);
+        ReflectionUtils.setField(INTERCEPTORS, inner, List.of(only));
+        return false;
     }
 
     /** With another method than the original's, it has no body. */

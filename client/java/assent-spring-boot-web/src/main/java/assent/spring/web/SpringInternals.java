@@ -130,9 +130,21 @@ public final class SpringInternals {
     public static Field findField(String className, String name, Class<?> type) {
         Field field = findOptionalField(className, name, type);
         if (field == null) {
-            throw new IllegalStateException("this version of assent's starter does not support Spring "
-                    + SpringVersion.getVersion() + ", which has no accessible " + className + "." + name);
+            throw refuseVersion("has no accessible " + className + "." + name);
         }
         return field;
+    }
+
+    public static Method findMethod(Class<?> owner, String name, Class<?>... parameters) {
+        Method method = ReflectionUtils.findMethod(owner, name, parameters);
+        if (method == null || !method.trySetAccessible()) {
+            throw refuseVersion("has no accessible " + owner.getName() + "." + name);
+        }
+        return method;
+    }
+
+    static IllegalStateException refuseVersion(String difference) {
+        return new IllegalStateException("this version of assent's starter does not support Spring " + SpringVersion.getVersion()
+                + ", which " + difference);
     }
 }

@@ -5,8 +5,10 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.Optional;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.transaction.TransactionManager;
@@ -17,7 +19,13 @@ public final class LocalManagers {
     private static final Field IS_ACTIVE =
             SpringInternals.findField(ConnectionHolder.class.getName(), "transactionActive", boolean.class);
     private static final Method SET_CONNECTION =
-            ReflectionUtils.findMethod(ConnectionHolder.class, "setConnection", Connection.class);
+            SpringInternals.findMethod(ConnectionHolder.class, "setConnection", Connection.class);
+    private static final Field RESTORES_AUTO_COMMIT = SpringInternals.findField(
+            DataSourceTransactionManager.class.getName() + "$DataSourceTransactionObject", "mustRestoreAutoCommit",
+            boolean.class);
+    /** Null without JPA. */
+    private static final Field DIALECT_DATA = !BootClasses.HAS_JPA ? null : SpringInternals.findField(
+            "org.springframework.orm.jpa.JpaTransactionManager$JpaTransactionObject", "transactionData", Object.class);
 
     private LocalManagers() {
     }
@@ -40,8 +48,21 @@ public final class LocalManagers {
 
     /** Spring's JDBC manager, and all who ask for the transaction's connection, use this one from now on. */
     public static void replaceConnection(ConnectionHolder holder, Connection connection) {
-        ReflectionUtils.makeAccessible(SET_CONNECTION);
         ReflectionUtils.invokeMethod(SET_CONNECTION, holder, connection);
+    }
+
+    /** Whether Spring's JDBC manager has turned auto-commit off. Empty for the transaction of another manager. */
+    public static Optional<Boolean> findAutoCommit(Object transaction) {
+        return readField(RESTORES_AUTO_COMMIT, transaction).map(Boolean.class::cast);
+    }
+
+    /** What the dialect of Spring's JPA manager restores at the end. Empty for the transaction of another manager. */
+    public static Optional<Object> findDialectData(Object transaction) {
+        return DIALECT_DATA == null ? Optional.empty() : readField(DIALECT_DATA, transaction);
+    }
+
+    private static Optional<Object> readField(Field field, Object owner) {
+        return Optional.of(owner).filter(field.getDeclaringClass()::isInstance).map(own -> ReflectionUtils.getField(field, own));
     }
 
     /** A router without a current target may be unable to say what it wraps. */

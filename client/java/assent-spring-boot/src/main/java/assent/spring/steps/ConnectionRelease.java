@@ -8,7 +8,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import javax.sql.DataSource;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
-import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.JdbcTransactionObjectSupport;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
@@ -43,7 +42,10 @@ final class ConnectionRelease {
 
     private static void releaseOfJdbc(JdbcTransactionObjectSupport transaction, DataSource source, Connection connection)
             throws SQLException {
-        boolean hadAutoCommit = (Boolean) new DirectFieldAccessor(transaction).getPropertyValue("mustRestoreAutoCommit");
+        Boolean hadAutoCommit = LocalManagers.findAutoCommit(transaction).orElse(null);
+        if (hadAutoCommit == null) {
+            return;
+        }
         LazyConnectionDataSourceProxy lazy = new LazyConnectionDataSourceProxy(source);
         lazy.setDefaultAutoCommit(hadAutoCommit);
         lazy.setDefaultTransactionIsolation(Connection.TRANSACTION_READ_COMMITTED); // or it would ask the database
@@ -81,12 +83,8 @@ final class ConnectionRelease {
 
         /** The dialect of the JPA manager keeps the earlier isolation level by itself. */
         private static void resetSession(JdbcTransactionObjectSupport transaction, Connection connection) {
-            DirectFieldAccessor fields = new DirectFieldAccessor(transaction);
-            if (fields.isReadableProperty("transactionData")) {
-                new HibernateJpaDialect().cleanupTransaction(fields.getPropertyValue("transactionData"));
-            } else {
-                reset(transaction, connection);
-            }
+            LocalManagers.findDialectData(transaction)
+                    .ifPresentOrElse(new HibernateJpaDialect()::cleanupTransaction, () -> reset(transaction, connection));
         }
     }
 }
