@@ -27,6 +27,7 @@
     <dependency><groupId>org.apache.httpcomponents.client5</groupId><artifactId>httpclient5</artifactId></dependency>
     <dependency><groupId>org.eclipse.jetty</groupId><artifactId>jetty-client</artifactId></dependency>
     <dependency><groupId>io.projectreactor.netty</groupId><artifactId>reactor-netty-http</artifactId></dependency>
+    <dependency><groupId>io.github.openfeign</groupId><artifactId>feign-core</artifactId><version>13.20</version></dependency>
     <dependency><groupId>org.mybatis</groupId><artifactId>mybatis</artifactId><version>3.6.0</version></dependency>
     <dependency><groupId>org.mybatis</groupId><artifactId>mybatis-spring</artifactId>
       <version>${mybatis-spring.version}</version>

@@ -21,10 +21,14 @@ import assent.client.propagation.HttpPropagation;
 import assent.jta.AssentJta;
 import assent.spring.steps.CurrentTransaction;
 import assent.spring.steps.StepTester;
+import assent.spring.web.AssentFeignCapability;
 import assent.spring.web.AssentHttpInterceptor;
 import com.sun.net.httpserver.HttpServer;
 import com.zaxxer.hikari.HikariDataSource;
 import com.zaxxer.hikari.HikariPoolMXBean;
+import feign.Client;
+import feign.Request;
+import feign.Response;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
@@ -34,6 +38,7 @@ import java.net.InetSocketAddress;
 import java.net.http.HttpClient;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -77,6 +82,7 @@ import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
@@ -423,6 +429,24 @@ class CallerTest {
             }
             assertFalse(shop.hasOrder(id));
         }
+    }
+
+    @Test
+    void aCallersOwnTimeoutLimitsItsFeignRequests() {
+        Instance shop = SHOPS.get(2);
+        List<Integer> limits = new ArrayList<>();
+        Client recorder = (request, options) -> {
+            limits.addAll(List.of(options.connectTimeoutMillis(), options.readTimeoutMillis()));
+            return Response.builder().request(request).status(200).headers(Map.of("Assent-Begun", List.of("false"))).build();
+        };
+        Client client = new AssentFeignCapability(shop.context.getBean(AssentHttpInterceptor.class)).enrich(recorder);
+        Consumer<TransactionStatus> lookUp = status -> assertDoesNotThrow(() -> client.execute(
+                Request.create(Request.HttpMethod.GET, shop.url, Map.of(), null, null, null),
+                new Request.Options(Duration.ofSeconds(1), Duration.ZERO, true)));
+        shop.run(lookUp);
+        shop.run(template -> template.setTimeout(600), lookUp);
+        assertEquals(List.of(1000, 0, 1000), limits.subList(0, 3));
+        assertTrue(limits.get(3) > 1000 && limits.get(3) <= 600_000, limits::toString);
     }
 
     /** Each of these clients follows redirects by itself. */

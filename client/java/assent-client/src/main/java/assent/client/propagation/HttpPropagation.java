@@ -286,6 +286,12 @@ public class HttpPropagation {
             return headers;
         }
 
+        /** Shortens a timeout of the HTTP client to what remains of the caller's own. 0 stands for none. */
+        public int limitTimeoutMs(int timeoutMs) {
+            long remainingMs = Math.max(1, Duration.ofNanos(transaction.cluster().findOwnLimit()).toMillis());
+            return remainingMs < (timeoutMs > 0 ? timeoutMs : Integer.MAX_VALUE) ? (int) remainingMs : timeoutMs;
+        }
+
         /** No response has arrived. */
         public void fail(Throwable cause) {
             transaction.markForRollback(new AssentException("CONFLICT", name + " has failed", cause));

@@ -13,6 +13,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
@@ -61,7 +62,7 @@ public final class AssentFeignCapability implements Capability {
         Response response = null;
         try {
             response = sendWithinOrigin(client, Request.create(request.httpMethod(), request.url(), headers, request.body(),
-                    request.charset(), request.requestTemplate()), options);
+                    request.charset(), request.requestTemplate()), options, call);
             Map<String, Collection<String>> received = response.headers();
             call.end(response.status(), name -> find(received, name));
             return !call.hasWork() || response.body() == null || response.body().isRepeatable() ? response
@@ -77,12 +78,13 @@ public final class AssentFeignCapability implements Capability {
     }
 
     /** Feign's clients would take the signed header wherever a redirect leads. */
-    private static Response sendWithinOrigin(Client client, Request first, Request.Options options) throws IOException {
-        Request.Options direct = new Request.Options(options.connectTimeout(), options.connectTimeoutUnit(),
-                options.readTimeout(), options.readTimeoutUnit(), false);
+    private static Response sendWithinOrigin(Client client, Request first, Request.Options options, HttpPropagation.Call call)
+            throws IOException {
         Request request = first;
         for (int redirects = 0;; redirects++) {
-            Response response = client.execute(request, direct);
+            Response response = client.execute(request, new Request.Options(
+                    call.limitTimeoutMs(options.connectTimeoutMillis()), TimeUnit.MILLISECONDS,
+                    call.limitTimeoutMs(options.readTimeoutMillis()), TimeUnit.MILLISECONDS, false));
             String url = options.isFollowRedirects() && redirects < REDIRECTS_MAX ? findRedirect(request, response) : null;
             if (url == null) {
                 return response;

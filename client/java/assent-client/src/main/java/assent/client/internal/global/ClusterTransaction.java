@@ -143,7 +143,12 @@ public final class ClusterTransaction {
 
     /** The same for reporting its end. Only a timeout of the application's own applies to that. */
     private long limitReport() {
-        return isOutermostOnDemand() && !isTimedFromBegin ? Math.max(REPORT_NS_MIN, remainingNanos()) : Registrar.NO_LIMIT;
+        return Math.max(REPORT_NS_MIN, findOwnLimit());
+    }
+
+    /** The nanoseconds that remain of the timeout of a caller without XA, or {@code Long.MAX_VALUE} if it has set none. */
+    public long findOwnLimit() {
+        return isOutermostOnDemand() && !isTimedFromBegin ? remainingNanos() : Registrar.NO_LIMIT;
     }
 
     /** The client for a request on which a step or the commit waits. */
