@@ -383,19 +383,22 @@ class CallerTest {
         requireOutcome(shop, false);
     }
 
+    private static void awaitAnnouncements(Instance shop) {
+        shop.context.getBean("assentStepMaintenance", Lifecycle.class).start();
+        await(() -> {
+            shop.reset();
+            shop.run(status -> shop.steps.hold(-id, NOTHING));
+            return !shop.toCluster.requests.contains("delegate 200");
+        });
+        shop.reset();
+    }
+
     @ParameterizedTest
     @CsvSource({"true", "false"})
     void anAnnouncedQueryReplacesTheDelegation(boolean isPostgresql) throws IOException {
         try (Instance shop = new Instance(isPostgresql, false)) {
             shop.start("assent.propagation.services=" + shop.url);
-            shop.context.getBean("assentStepMaintenance", Lifecycle.class).start();
-            await(() -> {
-                shop.reset();
-                shop.run(status -> shop.steps.hold(-id, NOTHING));
-                return !shop.toCluster.requests.contains("delegate 200");
-            });
-
-            shop.reset();
+            awaitAnnouncements(shop);
             shop.run(status -> {
                 order(shop);
                 shop.call(shop, () -> shop.steps.hold(-id, NOTHING));
@@ -914,6 +917,68 @@ class CallerTest {
         }));
         requireOutcome(shop, false);
         assertEquals(0, other.readCredit(id));
+    }
+
+    /** The signature covers the path, so both services run the same script. */
+    private static void callThroughGateway(Instance shop, Instance service, Runnable work) {
+        shop.call(SHOPS.get(0), () -> {
+            ServletRequestAttributes own = (ServletRequestAttributes) RequestContextHolder.currentRequestAttributes();
+            if (service.url.endsWith(":" + own.getRequest().getLocalPort())) {
+                work.run();
+            } else {
+                assertDoesNotThrow(() -> Gateway.forward(own.getRequest(), own.getResponse(), service.url));
+            }
+        });
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void aGatewayReportsTheStepOfAForwardedRequest(boolean commits) {
+        Instance shop = SHOPS.get(2);
+        Instance service = findOther(shop);
+        shop.run(status -> {
+            shop.insertOrder(id);
+            callThroughGateway(shop, service, () -> service.steps.hold(id, NOTHING));
+            xid = shop.findXid();
+            if (!commits) {
+                status.setRollbackOnly();
+            }
+        });
+        await(() -> CLIENT.status(xid).hasEnded());
+        assertEquals(List.of(commits, commits ? 11 : 0), List.of(shop.hasOrder(id), service.readCredit(id)));
+        assertEquals(commits ? "conclude 200" : "rollback 200", shop.toCluster.requests.getLast());
+    }
+
+    /** Its response has no vote, so the gateway knows it by the caller's branch. */
+    @Test
+    void aForwardedRequestThatFailsPreventsTheCommit() throws IOException {
+        Instance service = SHOPS.get(3);
+        try (Instance shop = new Instance(true, false)) {
+            shop.start("assent.propagation.services=" + SHOPS.get(0).url);
+            awaitAnnouncements(shop);
+            requireCause("has responded with 500", () -> shop.run(status -> {
+                shop.insertOrder(id);
+                assertThrows(HttpServerErrorException.class, () -> callThroughGateway(shop, service, () -> {
+                    service.steps.credit(id, NOTHING);
+                    throw new ArithmeticException();
+                }));
+                xid = shop.findXid();
+            }));
+            requireOutcome(shop, false);
+            assertEquals(0, service.readCredit(id));
+        }
+    }
+
+    @Test
+    void theCopiedHeadersOfAnotherRequestAreDropped() {
+        Instance shop = SHOPS.get(2);
+        shop.run(status -> {
+            shop.insertOrder(id);
+            shop.lookUp(shop, () -> Map.of("Assent-Vote", "xa-other=commit", "Assent-Ran-Step", "true", "Assent-Announced",
+                    "caller-other").forEach(((ServletRequestAttributes) RequestContextHolder.currentRequestAttributes())
+                            .getResponse()::addHeader));
+        });
+        assertEquals(List.of(true, List.of()), List.of(shop.hasOrder(id), shop.toCluster.requests));
     }
 
     @ParameterizedTest

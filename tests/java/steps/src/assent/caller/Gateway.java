@@ -2,6 +2,8 @@ package assent.caller;
 
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpServer;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.URI;
@@ -9,12 +11,14 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.charset.StandardCharsets;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executors;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 
 /** Stands before a node or a service, records the requests, and can lose those for one path. */
 final class Gateway implements AutoCloseable {
@@ -53,6 +57,18 @@ final class Gateway implements AutoCloseable {
     @Override
     public void close() {
         server.stop(0);
+    }
+
+    /** What an application does that is itself a gateway. The requests of these tests have no body. */
+    static void forward(HttpServletRequest request, HttpServletResponse response, String to)
+            throws IOException, InterruptedException {
+        HttpRequest.Builder copy = HttpRequest.newBuilder(URI.create(to + request.getRequestURI()))
+                .method(request.getMethod(), HttpRequest.BodyPublishers.noBody());
+        copyHeaders(Collections.list(request.getHeaderNames()).stream()
+                .collect(Collectors.toMap(name -> name, name -> List.of(request.getHeader(name)))), copy::header);
+        HttpResponse<Void> received = HTTP.send(copy.build(), HttpResponse.BodyHandlers.discarding());
+        response.setStatus(received.statusCode());
+        copyHeaders(received.headers().map(), response::addHeader);
     }
 
     private static void copyHeaders(Map<String, List<String>> headers, BiConsumer<String, String> copy) {
