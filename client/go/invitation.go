@@ -145,8 +145,9 @@ func (t *transaction) parseReport(id string, status int, header http.Header) (r 
 	}
 	r = report{read(voteHeader), read(begunHeader), read(announcedHeader), read(failedStepHeader), read(ranStepHeader) != "", read(confirmsHeader) != ""}
 	voter, vote, _ := strings.Cut(r.vote, "=")
+	mayCommit := isSuccess(status) || status == http.StatusFound // Django votes with a 302 after a valid form
 	contradicts := (r.vote != "" && voter != id) || (r.announced != "" && !t.isConfirmedBy(r.announced)) ||
-		(vote == "commit" && (!isSuccess(status) || r.failedStep != "")) || ((r.hasRunStep || r.failedStep != "") && r.begun == "false")
+		(vote == "commit" && (!mayCommit || r.failedStep != "")) || ((r.hasRunStep || r.failedStep != "") && r.begun == "false")
 	r.vote = vote
 	return r, isConsistent && !contradicts
 }

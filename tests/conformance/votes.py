@@ -125,6 +125,13 @@ def a_contradictory_response_prevents_the_commit(shop, stock, _):
 
 
 @add_to(PAIRED, when=lambda shop, stock: shop is stock, in_stacks=False)
+def a_vote_counts_with_the_302_of_a_valid_form(shop, stock, id):
+    with stock.gateway.intercept("/work", lambda request: dataclasses.replace(stock.gateway.forward(request), status=302)):
+        check(shop.order(draw_id(), stock.make_call(step("book", id), catch=True)), "committed")
+    check_end(stock, id, "COMMITTED", ["book"])
+
+
+@add_to(PAIRED, when=lambda shop, stock: shop is stock, in_stacks=False)
 def signed_headers_do_not_follow_a_redirect_to_another_origin(shop, stock, id):
     outside = shop.world.outside
     for status in 302, 307:

@@ -21,9 +21,10 @@ function isSuccess(status: number): boolean {
 }
 
 function isContradictory(transaction: Transaction, id: string, status: number, vote: Vote): boolean {
+  const mayCommit = isSuccess(status) || status === 302; // Django votes with a 302 after a valid form
   return (
     NAMES.some((name) => name !== "refusal" && vote[name].includes(",")) ||
-    (vote.vote === `${id}=commit` && (!isSuccess(status) || vote["failed-step"] !== "")) ||
+    (vote.vote === `${id}=commit` && (!mayCommit || vote["failed-step"] !== "")) ||
     (vote["ran-step"] !== "" && vote.begun === "false") ||
     (vote.vote !== "" && !vote.vote.startsWith(`${id}=`)) ||
     (vote.announced !== "" && vote.announced !== transaction.announcement?.fields.callerBranch)
