@@ -3,10 +3,10 @@
 import codecs
 import contextlib
 import dataclasses
-import enum
 import functools
 import re
 from collections.abc import AsyncIterator
+from types import EllipsisType
 from http import HTTPStatus
 
 from .._base.blocking import bind_context, make_blocking, make_blocking_context
@@ -37,12 +37,6 @@ NO_TRY = (
     "the guard refuses a confirm, because no try has committed here, so its transaction cannot finish: roll back if a "
     "try fails, and enter the guard in the try too, on the same database"
 )
-
-
-class Default(enum.Enum):
-    """Of `key`, for which None has another meaning."""
-
-    NO_SECRET = enum.auto()
 
 
 def parse_key(key: str | bytes) -> bytes:
@@ -101,7 +95,7 @@ class BaseGuard:
     def __init__(
         self,
         *,
-        key: Key | Default | None = Default.NO_SECRET,
+        key: Key | EllipsisType | None = ...,  # None declares that calls are unsigned
         propagation_key: Key | None = None,
         table: str = GUARD_TABLE,
     ) -> None:
@@ -111,9 +105,9 @@ class BaseGuard:
                          cluster too.  None accepts unsigned calls
         propagation_key  by default ASSENT_PROPAGATION_KEY, as a setting of Django or in the environment
         """
-        self._accepts_unsigned, self._is_receiver = key is None, key is Default.NO_SECRET
+        self._accepts_unsigned, self._is_receiver = key is None, key is ...
         self._propagation_key, self._pruning = propagation_key, ConsumerPruning()
-        keys = None if isinstance(key, Default) else [key] if isinstance(key, str | bytes) else key
+        keys = None if key is ... else [key] if isinstance(key, str | bytes) else key
         if keys is not None and not keys:
             raise ValueError("the list of keys is empty: pass key=None to accept unsigned calls")
         self._keys = [parse_key(one) for one in keys or ()]
