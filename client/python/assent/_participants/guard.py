@@ -6,8 +6,8 @@ import dataclasses
 import functools
 import re
 from collections.abc import AsyncIterator
-from types import EllipsisType
 from http import HTTPStatus
+from types import EllipsisType
 
 from .._base.blocking import bind_context, make_blocking, make_blocking_context
 from .._base.call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_sender, verify_signature
