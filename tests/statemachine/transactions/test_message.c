@@ -543,6 +543,8 @@ static void other_commands_leave_a_message_alone(void **state)
     assert_int_equal(report_attempt(h, "01", SM_OP_ACTION, 0, SM_OUTCOME_SUCCESS), ASSENT_REPORT_STALE);
 }
 
+#define SIGNING_KEY(last) "'signingKey':'0123456789abcdef0123456789abcde" last "'"
+
 static void a_signing_key_comes_with_the_first_request(void **state)
 {
     struct sm_harness *h = *state;
@@ -552,13 +554,11 @@ static void a_signing_key_comes_with_the_first_request(void **state)
         sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'t','headers':{'assent-sender-signature':'x'}," TWO "}"),
         ASSENT_INVALID);
     ok(h, COMMAND_MESSAGE_PREPARE, PREPARED);
-    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'t','signingKey':'%032d'}", 1), ASSENT_INVALID);
-    assert_int_equal(sm_run(h, COMMAND_MESSAGE_PREPARE, "{'xid':'u','signingKey':'%032d'," TWO "}", 1),
-                     ASSENT_OK);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'t'," SIGNING_KEY("1") "}"), ASSENT_INVALID);
+    ok(h, COMMAND_MESSAGE_PREPARE, "{'xid':'u'," SIGNING_KEY("1") "," TWO "}");
     sm_reincarnate(h);
-    assert_int_equal(sm_run(h, COMMAND_MESSAGE_PREPARE, "{'xid':'u','signingKey':'%032d'," TWO "}", 2),
-                     ASSENT_OK);
-    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'u','signingKey':'%032d'}", 2), ASSENT_OK);
+    ok(h, COMMAND_MESSAGE_PREPARE, "{'xid':'u'," SIGNING_KEY("2") "," TWO "}");
+    ok(h, COMMAND_MESSAGE_SUBMIT, "{'xid':'u'," SIGNING_KEY("2") "}");
 }
 
 static void a_finished_message_goes_after_retention(void **state)
