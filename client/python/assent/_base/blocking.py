@@ -147,7 +147,7 @@ def make_blocking[**P, T](
 ) -> Callable[Concatenate[Any, P], T]:
     """Adapt a method for the synchronous sibling of its class.  It may use only what their common base defines."""
 
-    @functools.wraps(method)
+    @functools.wraps(method, updated=())  # its attributes may mark it as a coroutine function
     def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run(method(self, *args, **kwargs))
 
