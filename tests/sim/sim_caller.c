@@ -288,6 +288,12 @@ uint64_t caller_retry_after_s(const struct caller_call *call)
     return 0;
 }
 
+enum reported_work caller_get_work(const struct caller_call *call)
+{
+    (void)call;
+    return REPORTED_WORK_UNKNOWN;
+}
+
 /* Participants of the simulator speak HTTP. */
 int caller_grpc_status(const struct caller_call *call, const char **message)
 {
