@@ -243,7 +243,8 @@ int txn_conclude(struct apply *a)
         return conclude_shrunk(a, xid, &t, has_committed);
     if (!delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_CONCLUDE_BRANCH)))
         return refuse(a, ASSENT_CONFLICT, "the decision was not delegated to that branch");
-    const bool is_open = delegate_is_open(&t) && t.status != TXN_STOPPED;
+    const bool is_open = a->level >= LEVEL_ANNOUNCED_QUERIES ? delegate_is_open(&t) && t.status != TXN_STOPPED
+                                                             : t.status == TXN_PREPARING;
     if (is_open && has_committed) {
         delegate_decide_commit(a, xid, &t);
     } else if (t.status == TXN_PREPARING) {

@@ -427,7 +427,7 @@ int txn_commit(struct apply *a)
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
     doubt_clear(t); /* of a nested one: the transaction around it has been settled */
-    if (delegate_is_open(t)) {
+    if (delegate_is_open(t) && a->level >= LEVEL_ANNOUNCED_QUERIES) {
         delegate_request_rollback(a, xid, t, reason);
         return;
     }
