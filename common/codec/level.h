@@ -133,6 +133,8 @@ enum {
     LEVEL_ANNOUNCED_QUERIES = 30,    /* a step may store the query of its caller, whose row then decides */
     LEVEL_STEP_HISTORY = 30,         /* a branch records when it ran, why it failed, and what was undone */
     LEVEL_SENDER_KEYS = 30,          /* a message or a saga may have a key that signs its calls */
+    LEVEL_PROCESSES = 30,            /* a workflow may be a process, with a journal and signals */
+    LEVEL_PREVIEWED_ACTIONS = 30,    /* an operator's action may name the state that its preview showed */
     LEVEL_PREVIOUS_RELEASE = 29,     /* the newest level of the previous release */
     LEVEL_NEWEST = 30
 };
