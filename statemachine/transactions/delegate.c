@@ -153,10 +153,12 @@ int txn_delegate(struct apply *a)
     if ((rv = check_transaction(a, xid, &t, is_stored)) != ASSENT_OK)
         return rv;
     const uint64_t delay_ms = arg_uint(c, TXN_DELEGATE_TIMEOUT_MS, QUERY_DELAY_MS_DEFAULT);
+    /* The order of these writes is part of the state's digest. */
+    enter_preparing(a, xid, &t, 0);
+    t.deadline_us = 0;
     t.two_phase.delegated = true;
     txn_callback_put(a->txn, xid, &query);
-    enter_preparing(a, xid, &t, a->now_us + (int64_t)delay_ms * 1000);
-    t.deadline_us = 0;
+    txn_whole_due(a, xid, &t, SM_OP_QUERY, a->now_us + (int64_t)delay_ms * 1000);
     txn_save(a, xid, &t);
     return write_delegation(a, xid, &t);
 }
