@@ -491,6 +491,17 @@ static void a_result_in_the_guard_row_is_not_missed(void **state)
     assert_string_equal(sm_text(h, "branches.1.resultKind"), "");
 }
 
+/* A node of 0.6 computes this digest, which depends on the order of the writes. */
+static void the_previous_release_writes_the_same(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':29,'draw':258,'cluster':5,'wallUs':1,'incarnation':1}");
+    begun(h, "p", "", BRANCH);
+    assert_int_equal(delegate(h, "p", "row"), ASSENT_OK);
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK);
+    assert_int_equal(sm_digest(h->sm), UINT64_C(0x75a84996681fb813));
+}
+
 int main(void)
 {
 #define TEST(name)      cmocka_unit_test_setup_teardown(name, set_up_delegated, sm_harness_teardown)
@@ -505,6 +516,8 @@ int main(void)
         TEST(an_operators_rollback_is_flagged),
         TEST(an_operators_commit_is_flagged),
         TEST(an_operators_stop_is_flagged),
+        cmocka_unit_test_setup_teardown(the_previous_release_writes_the_same, sm_harness_setup,
+                                        sm_harness_teardown),
         cmocka_unit_test_setup_teardown(other_transactions_cannot_delegate, sm_harness_setup,
                                         sm_harness_teardown),
         ANNOUNCED(a_conclusion_commits_without_a_delegation),
