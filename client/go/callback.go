@@ -29,24 +29,28 @@ func readID(header http.Header, name string) string {
 // URL to another of the step's names, which keeps the key.
 func (s *Service[Tx]) isCallbackSigned(name string, names []string, r *http.Request, body []byte) bool {
 	var derived []string
+	subject := readID(r.Header, "Assent-Branch")
+	if name == processName {
+		subject = readID(r.Header, "Assent-Xid")
+	}
 	for _, key := range s.config.Keys {
 		for _, registered := range names {
-			derived = append(derived, deriveKey(key, registered, readID(r.Header, "Assent-Branch")))
+			derived = append(derived, deriveKey(key, registered, subject))
 		}
 	}
 	base, err := parseBaseURL(s.config.URL)
 	return err == nil && isSigned("Assent-Signature", derived, r, base.EscapedPath()+callbackPath+name, body)
 }
 
-func writeJSON(w http.ResponseWriter, status int, member, value string) {
+func writeJSON(w http.ResponseWriter, status int, body fields) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]string{member: value})
+	_ = json.NewEncoder(w).Encode(body)
 }
 
 func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name string) {
 	if name == probeName {
-		writeJSON(w, http.StatusOK, "service", s.nameService())
+		writeJSON(w, http.StatusOK, fields{"service": s.nameService()})
 		return
 	}
 	declared, names := s.findStep(name), []string{name}
@@ -59,30 +63,36 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 		return
 	}
 	key, op := rowKey{readID(r.Header, "Assent-Xid"), readID(r.Header, "Assent-Branch")}, r.Header.Get("Assent-Op")
-	isDone := true
-	if name == callerName && op == "query" {
-		var theirs location
+	isDone, hasUndone := true, false
+	var result json.RawMessage
+	switch {
+	case name == callerName && op == "query":
+		var theirs callPayload
 		if err = json.Unmarshal(body, &theirs); err == nil {
-			isDone, err = s.queryCaller(r.Context(), key, theirs)
+			isDone, result, err = s.queryCaller(r.Context(), key, theirs)
 		}
-	} else if declared == nil {
+	case name == processName:
+		hasUndone, err = s.serveProcess(r.Context(), r.Header, op, key, body)
+	case declared == nil:
 		err = fmt.Errorf("assent: this service has no step %s: declare it, or list it in FormerNames", name)
-	} else {
-		var hasUndone bool
-		if hasUndone, err = s.runCallback(r.Context(), declared, op, key, body); err == nil && hasUndone {
-			w.Header().Set("Assent-Work", "undone")
-		} else if err == nil && op == "cancel" {
-			w.Header().Set("Assent-Work", "none")
-		}
+	default:
+		hasUndone, err = s.runCallback(r.Context(), declared, op, key, body)
+	}
+	if err == nil && hasUndone {
+		w.Header().Set("Assent-Work", "undone")
+	} else if err == nil && op == "cancel" {
+		w.Header().Set("Assent-Work", "none")
 	}
 	switch {
 	case err != nil: // an error of the application may contain business data
 		s.config.getLogger().ErrorContext(r.Context(), "assent: a callback has failed", "op", op, "step", name, "xid", key.xid, "error", err)
 		http.Error(w, fmt.Sprintf("the %s of the step %s has failed; see the service's log", op, name), http.StatusInternalServerError)
+	case result != nil:
+		writeJSON(w, http.StatusOK, fields{"step": "done", "result": storedResult{result}})
 	case isDone:
-		writeJSON(w, http.StatusOK, "step", "done")
+		writeJSON(w, http.StatusOK, fields{"step": "done"})
 	default:
-		writeJSON(w, http.StatusConflict, "step", "absent")
+		writeJSON(w, http.StatusConflict, fields{"step": "absent"})
 	}
 }
 
@@ -117,15 +127,21 @@ func (l *local[Tx]) readStepResult(ctx context.Context) (json.RawMessage, error)
 
 // runCallback reports whether a compensation has committed, now or before.
 func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op string, key rowKey, body []byte) (hasUndone bool, err error) {
+	stored, result, err := parseCallback(body)
+	if err != nil {
+		return false, err
+	}
+	return s.runGuarded(ctx, declared, op, key, stored, result)
+}
+
+// runGuarded runs a callback once.
+func (s *Service[Tx]) runGuarded(ctx context.Context, declared *step[Tx], op string, key rowKey, stored payload,
+	result json.RawMessage) (hasUndone bool, err error) {
 	callback, role, state := declared.cancel, roleCompensation, stateCompensated
 	if op == "confirm" && declared.confirm != nil {
 		callback, role, state = declared.confirm, roleConfirm, stateConfirmed
 	} else if op != "cancel" {
 		return false, errors.New("assent: the step has no such callback")
-	}
-	stored, result, err := parseCallback(body)
-	if err != nil {
-		return false, err
 	}
 	err = s.runLocal(ctx, localPlan{role, declared.isolation, key, row{state: stateBarred}}, func(ctx context.Context, l *local[Tx]) (err error) {
 		found := l.found.state
@@ -133,6 +149,7 @@ func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op st
 		switch {
 		case found == state || (found == stateBarred && role == roleCompensation):
 			return nil
+		case found == stateNone && declared.isProcessUndo:
 		case found == stateNone && role == roleCompensation:
 			if err := l.checkLocation(ctx, stored.location); err != nil || !declared.alwaysCompensate {
 				return err
@@ -149,7 +166,7 @@ func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op st
 			err = l.set(ctx, key, row{state: -state})
 		}
 		if err == nil {
-			err = callback(ctx, l.tx, stored.Argument, result, found == stateDone)
+			err = callback(ctx, l.tx, stored.Argument, result, found == stateDone || declared.isProcessUndo)
 		}
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package assent
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -23,6 +24,7 @@ type callerOptions struct {
 	timeout     *time.Duration
 	isolation   sql.IsolationLevel
 	keepSeconds int64
+	retry       *time.Duration
 }
 
 // BusinessKey sets the text by which operators find the transaction, such as the number of an order.
@@ -46,13 +48,18 @@ func collectOptions(options []TransactionOption) (collected callerOptions) {
 	return collected
 }
 
-// caller is one call of Transaction or Consume.
+// caller is one call of Transaction, Consume or Run.Call.
 type caller[Tx any] struct {
 	*transaction
 	service *Service[Tx]
 	local   *local[Tx]
 	key     rowKey     // of the row that decides
 	table   guardTable // which holds that row
+
+	// The run of a process reports the end of its call, in place of a delegation, a conclusion and a rollback.
+	isCall   bool
+	result   json.RawMessage // of such a call
+	rollback fields          // the details of a rollback; nil unless the row is known never to commit
 }
 
 // Transaction runs work in a database transaction, whose commit decides all steps that work calls with its
@@ -94,12 +101,16 @@ func (s *Service[Tx]) runCaller(ctx context.Context, options callerOptions, plan
 	s.activity.begin()
 	defer s.activity.end()
 	if s.isClosing.Load() {
-		return &OutcomeError{outcome: ErrRolledBack, cause: errors.New("the service is closed")}
+		return &OutcomeError{outcome: ErrRolledBack, cause: errClosed}
 	}
-	c := s.makeCaller(ctx, options)
+	return s.makeCaller(ctx, options).run(ctx, options, plan, work)
+}
+
+func (c *caller[Tx]) run(ctx context.Context, options callerOptions, plan localPlan, work func(context.Context, *local[Tx]) error) error {
 	plan.role, plan.isolation = roleCaller, options.isolation
-	l, err := s.beginLocal(ctx, plan, c.transaction)
+	l, err := c.service.beginLocal(ctx, plan, c.transaction)
 	if err != nil {
+		c.rollback = fields{}
 		return &OutcomeError{c.xid, ErrRolledBack, err}
 	}
 	c.local, c.monitor = l, l.monitor
@@ -127,6 +138,7 @@ func (s *Service[Tx]) runCaller(ctx context.Context, options callerOptions, plan
 // prepareDecision makes sure that the cluster will follow the local commit.
 func (c *caller[Tx]) prepareDecision(ctx context.Context) error {
 	known := c.claimRequests(ctx)
+	needsDelegation := known.needsDelegation && !c.isCall
 	switch {
 	case known.failure != nil || !known.needsDecision:
 		return known.failure
@@ -137,11 +149,11 @@ func (c *caller[Tx]) prepareDecision(ctx context.Context) error {
 	case time.Now().After(known.deadline):
 		return errors.New("assent: the timeout of the transaction has passed")
 	default:
-		if err := c.insertRow(ctx, !known.needsDelegation); err != nil {
+		if err := c.insertRow(ctx, !needsDelegation); err != nil {
 			return err
 		}
 	}
-	if known.needsDelegation {
+	if needsDelegation {
 		return c.delegate(ctx)
 	}
 	return nil
@@ -162,6 +174,10 @@ func (c *caller[Tx]) insertRow(ctx context.Context, mayTravelWithCommit bool) (e
 		return err
 	}
 	l.last = &Statement{SQL: l.dialect.choose(decidePostgreSQL, decideMySQL), Args: []any{c.key.xid, c.key.branch, c.table.name}}
+	if c.isCall {
+		l.last.SQL = l.dialect.choose(decideCallPostgreSQL, decideCallMySQL)
+		l.last.Args = append(l.last.Args, fmt.Sprintf(`{"value":%s}`, c.result))
+	}
 	if mayTravelWithCommit {
 		return nil
 	}
@@ -250,15 +266,15 @@ func (c *caller[Tx]) commit(ctx context.Context) error {
 		}
 		limited, cancel := detach(ctx)
 		defer cancel()
-		if hasCommitted, unknown := s.queryCaller(limited, c.key, c.table.location); unknown != nil {
+		if hasCommitted, _, unknown := s.queryCaller(limited, c.key, callPayload{location: c.table.location}); unknown != nil {
 			return &OutcomeError{c.xid, ErrUnknown, err}
 		} else if !hasCommitted {
 			return c.rollBack(ctx, err)
 		}
 	}
-	if known.hasBegun && known.hasConfirms {
+	if concludes := known.hasBegun && !c.isCall; concludes && known.hasConfirms {
 		c.cluster.conclude(ctx, c.key, confirmWait)
-	} else if known.hasBegun {
+	} else if concludes {
 		c.cluster.conclude(ctx, c.key, 0)
 	}
 	if known.hasBegun && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
@@ -274,14 +290,15 @@ func (c *caller[Tx]) rollBack(ctx context.Context, cause error) error {
 	ctx, cancel := detach(ctx)
 	defer cancel()
 	ended := c.claimRequests(ctx)
-	body, outcome := fields{"xid": c.xid, "reason": "the caller has failed", "callerBranch": c.key.branch}, ErrRolledBack
+	body, outcome := fields{}, ErrRolledBack
 	if ended.isHeuristic || errors.Is(cause, errEnded) {
 		body["outcome"], outcome = "HEURISTIC", ErrUnknown
 	}
 	if ended.failedBranch != "" {
 		body["failedBranch"], body["failure"] = ended.failedBranch, ended.failureMessage
 	}
-	if ended.mayHaveBegun {
+	if c.rollback = body; ended.mayHaveBegun && !c.isCall {
+		body["xid"], body["reason"], body["callerBranch"] = c.xid, "the caller has failed", c.key.branch
 		err := c.cluster.send(ctx, request{method: http.MethodPost, path: "/transaction/rollback", wait: compensationWait, body: body, isUrgent: true})
 		if err != nil && !hasCode(err, "TXN_NOT_FOUND") {
 			c.service.config.getLogger().WarnContext(ctx, "assent: a rollback is left to the cluster", "xid", c.xid, "error", err)
@@ -291,12 +308,14 @@ func (c *caller[Tx]) rollBack(ctx context.Context, cause error) error {
 }
 
 // queryCaller finds the caller's row, or bars it.
-func (s *Service[Tx]) queryCaller(ctx context.Context, key rowKey, theirs location) (hasCommitted bool, err error) {
-	err = s.runLocal(ctx, localPlan{key: key, initial: row{state: stateBarred}}, func(ctx context.Context, l *local[Tx]) error {
-		if hasCommitted = l.found.state == stateDone; hasCommitted {
-			return nil
+func (s *Service[Tx]) queryCaller(ctx context.Context, key rowKey, theirs callPayload) (hasCommitted bool, result json.RawMessage, err error) {
+	err = s.runLocal(ctx, localPlan{key: key, initial: row{state: stateBarred}}, func(ctx context.Context, l *local[Tx]) (err error) {
+		if hasCommitted = l.found.state == stateDone; !hasCommitted {
+			return l.checkLocation(ctx, theirs.location)
+		} else if theirs.HasResult {
+			result, err = l.readStepResult(ctx)
 		}
-		return l.checkLocation(ctx, theirs)
+		return err
 	})
-	return hasCommitted, err
+	return hasCommitted, result, err
 }

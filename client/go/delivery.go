@@ -146,9 +146,10 @@ func (s *Service[Tx]) runDelivery(ctx context.Context, d *delivery, functions de
 	if err != nil {
 		return err
 	}
-	if functions.keepsResult && !table.hasResultColumn && !d.onlyWaited {
-		s.guardTable.forget()
-		return errors.New("assent: the result needs a column, so run: alter table assent_branch add column result text")
+	if functions.keepsResult && !d.onlyWaited {
+		if err := s.checkResultColumn(table); err != nil {
+			return err
+		}
 	}
 	plan, run := localPlan{role: roleDelivery, key: d.key, initial: row{-stateDone, d.report.Token}}, (*local[Tx]).runAction
 	if d.report.Op != "action" {

@@ -2,6 +2,7 @@
 // publishes messages if and only if that transaction commits.
 //
 // A [Service] connects a database to an assent cluster. [Saga] and [TCC] declare its steps, [Service.Transaction]
-// calls them, and [Service.Handler] serves their callbacks. The manual's page "The core protocol" specifies the
-// exchange with the cluster and with other services.
+// calls them, and [Service.Handler] serves their callbacks. [Service.Process] declares a function that runs such
+// transactions over days. The manual's page "The core protocol" specifies the exchange with the cluster and with
+// other services.
 package assent

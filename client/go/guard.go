@@ -47,6 +47,11 @@ const (
 	decidePostgreSQL = `insert into assent_branch (xid, branch, state, token)
 		values ($1, $2, case when ` + tablePostgreSQL + ` = $3 then 1 end, 0) returning ` + makeDurable
 	decideMySQL = `insert into assent_branch (xid, branch, state, token) values (?, ?, case when ` + tableMySQL + ` = ? then 1 end, 0)`
+	// The row of a process's call also has its result.
+	decideCallPostgreSQL = `insert into assent_branch (xid, branch, state, token, result)
+		values ($1, $2, case when ` + tablePostgreSQL + ` = $3 then 1 end, 0, $4) returning ` + makeDurable
+	decideCallMySQL = `insert into assent_branch (xid, branch, state, token, result)
+		values (?, ?, case when ` + tableMySQL + ` = ? then 1 end, 0, ?)`
 	// The xid of the rows that describe the database.
 	ownXID = "assent-steps"
 )

@@ -3,6 +3,7 @@ package assent
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -93,6 +94,15 @@ func (s *Service[Tx]) locate(ctx context.Context) (guardTable, error) {
 		table.queryPayload, _ = json.Marshal(table.location)
 		return table, err
 	})
+}
+
+// checkResultColumn lets the next attempt notice a column that has been added.
+func (s *Service[Tx]) checkResultColumn(table guardTable) error {
+	if table.hasResultColumn {
+		return nil
+	}
+	s.guardTable.forget()
+	return errors.New("assent: the result needs a column, so run: alter table assent_branch add column result text")
 }
 
 // locateEarly spares a caller a second connection while it holds its own. Only a caller that turns out to need the

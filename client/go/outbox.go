@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -123,6 +124,9 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 	defer l.mu.Unlock()
 	if l.isEnding {
 		return "", errors.New("assent: the transaction of the message has ended")
+	}
+	if l.role == roleStep && strings.HasPrefix(url, processScheme) {
+		return "", errors.New("assent: a step cannot start, signal or cancel a process, because its rollback could not undo that")
 	}
 	m := message{url: url, headers: map[string]string{}, options: fields{}}
 	trace := http.Header{}

@@ -12,14 +12,15 @@ import (
 
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 
-// Service runs the steps, the callers and the outbox of one database. Goroutines may share it.
+// Service runs the steps, the callers, the processes and the outbox of one database. Goroutines may share it.
 type Service[Tx any] struct {
 	*Client
 	db     Database[Tx]
 	locals sync.Map // the *local of each open transaction that the library has begun, by its Executor
 
-	stepsMu sync.RWMutex
-	steps   map[string]*step[Tx] // by their present and former names
+	stepsMu   sync.RWMutex
+	steps     map[string]*step[Tx] // by their present and former names
+	processes map[string]*process[Tx]
 
 	guardTable   cached[guardTable]
 	nextLocateMs atomic.Int64
@@ -42,7 +43,8 @@ func NewService[Tx any](db Database[Tx], config Config) (*Service[Tx], error) {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Service[Tx]{Client: client, db: db, steps: map[string]*step[Tx]{}, probeNow: make(chan struct{}, 1), stop: stop}
+	s := &Service[Tx]{Client: client, db: db, steps: map[string]*step[Tx]{}, processes: map[string]*process[Tx]{},
+		probeNow: make(chan struct{}, 1), stop: stop}
 	if len(client.nodes) > 0 {
 		s.background.start(func() { s.probeURL(ctx) })
 		s.background.start(func() { s.pruneRegularly(ctx) })
@@ -66,7 +68,7 @@ func (s *Service[Tx]) declare(declared *step[Tx]) {
 	s.stepsMu.Lock()
 	defer s.stepsMu.Unlock()
 	for _, name := range declared.names {
-		if !namePattern.MatchString(name) || name == callerName || name == probeName || s.steps[name] != nil {
+		if !namePattern.MatchString(name) || name == callerName || name == probeName || name == processName || s.steps[name] != nil {
 			panic(fmt.Sprintf("assent: the name %q of a step is taken, or has more than letters, digits and ._-", name))
 		}
 		s.steps[name] = declared

@@ -67,6 +67,7 @@ func (s *Service[Tx]) StepID(ctx context.Context) string {
 type step[Tx any] struct {
 	stepOptions
 	keepsResult     bool
+	isProcessUndo   bool // it undoes a start or a signal, which has no row and belongs to no database
 	confirm, cancel storedCallback[Tx]
 }
 
@@ -97,8 +98,8 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 	if cancel == nil {
 		panic("assent: the step " + name + " has no function that undoes it")
 	}
-	declared := &step[Tx]{stepOptions{names: []string{name}}, hasResult[R](),
-		decodeCall(confirm), decodeCall(cancel)}
+	declared := &step[Tx]{stepOptions: stepOptions{names: []string{name}}, keepsResult: hasResult[R](),
+		confirm: decodeCall(confirm), cancel: decodeCall(cancel)}
 	for _, option := range options {
 		option(&declared.stepOptions)
 	}

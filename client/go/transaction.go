@@ -129,9 +129,13 @@ func (p *progress) fail(err error) {
 
 func (p *progress) noteFailedStep(branch, message string) {
 	if p.failedBranch == "" {
-		message = strings.ToValidUTF8(strings.ReplaceAll(message[:min(len(message), maxFailureBytes)], "\x00", ""), "")
-		p.failedBranch, p.failureMessage = branch, message
+		p.failedBranch, p.failureMessage = branch, shortenMessage(message)
 	}
+}
+
+// shortenMessage returns a text that the cluster accepts.
+func shortenMessage(message string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(message[:min(len(message), maxFailureBytes)], "\x00", ""), "")
 }
 
 // noteBegin records that the cluster knows the transaction.

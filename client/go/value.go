@@ -37,6 +37,17 @@ func encodeResult[R any](result R) (json.RawMessage, R, error) {
 	return stored, copied, err
 }
 
+// encodeProcessValue is for an input, a signal, or the result of a call or a process.
+func encodeProcessValue[T any](subject string, value T) (json.RawMessage, error) {
+	stored, _, err := encodeValue(value)
+	if err != nil {
+		return nil, fmt.Errorf("assent: %s: %w", subject, err)
+	} else if len(stored) > maxResultBytes {
+		return nil, fmt.Errorf("assent: %s has more than 64 KiB as JSON", subject)
+	}
+	return stored, nil
+}
+
 // decodesItself is true for types such as time.Time, whose copies are equivalent without having equal fields.
 func decodesItself(t reflect.Type) bool {
 	pointer := reflect.PointerTo(t)

@@ -115,6 +115,7 @@ func serve[Tx any](adapter adapter[Tx]) {
 	s := &shop[Tx]{adapter: adapter, service: must(assent.NewService(adapter.db, assent.Config{Resource: os.Getenv("RESOURCE")}))}
 	s.listed = &http.Client{Transport: must(s.service.Transport(nil, strings.Split(os.Getenv("SERVICES"), ",")...))}
 	s.declareSteps()
+	s.declareProcess()
 	listener := must(net.Listen("tcp", "127.0.0.1:"+os.Getenv("PORT")))
 	if startRPC != nil {
 		s.callRPC = startRPC(s.service.Client, must(net.Listen("tcp", "127.0.0.1:0")), s.serveRPC)

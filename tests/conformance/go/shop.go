@@ -27,6 +27,7 @@ type action struct {
 	Await   *bool      `json:"await,omitempty"`
 	Actions []action   `json:"actions,omitempty"`
 	Steps   []sagaStep `json:"steps,omitempty"`
+	command
 }
 
 type sagaStep struct {
@@ -35,10 +36,11 @@ type sagaStep struct {
 }
 
 type request struct {
-	ID, Body, Key          string
-	TimeoutMs, KeepSeconds int64
-	Actions                []action
-	Headers                map[string]string
+	command
+	ID, Body, Key, Do              string
+	TimeoutMs, KeepSeconds, WaitMs int64
+	Actions                        []action
+	Headers                        map[string]string
 }
 
 type shop[Tx any] struct {
@@ -49,13 +51,10 @@ type shop[Tx any] struct {
 	seenKeys     sync.Map
 	book         func(context.Context, action) (string, error)
 	hold, charge func(context.Context, action) (struct{}, error)
+	script       *assent.Process[Tx, script, []string]
 }
 
-// toldToFail is also the refusal of a saga's action.
-type toldToFail struct{}
-
-func (toldToFail) Error() string { return "the step was told to fail" }
-func (toldToFail) Unwrap() error { return assent.ErrRefused }
+var errToldToFail = errors.New("the step was told to fail")
 
 func send(ctx context.Context, client *http.Client, method, url, body string, keys ...string) error {
 	outgoing := must(http.NewRequestWithContext(ctx, method, url, strings.NewReader(body)))
@@ -96,7 +95,18 @@ func (s *shop[Tx]) makeStep(event string) func(context.Context, Tx, action) (str
 	return func(ctx context.Context, tx Tx, a action) (struct{}, error) {
 		err := s.record(ctx, tx, a, event)
 		if err == nil && a.Fail {
-			err = toldToFail{}
+			err = errToldToFail
+		}
+		return struct{}{}, err
+	}
+}
+
+// makeAction is makeStep for a message or a saga's action, whose failure is a refusal.
+func (s *shop[Tx]) makeAction(event string) func(context.Context, Tx, action) (struct{}, error) {
+	return func(ctx context.Context, tx Tx, a action) (struct{}, error) {
+		_, err := s.makeStep(event)(ctx, tx, a)
+		if err == errToldToFail {
+			err = fmt.Errorf("%w: %w", err, assent.ErrRefused)
 		}
 		return struct{}{}, err
 	}
@@ -184,6 +194,10 @@ func (s *shop[Tx]) runActions(ctx context.Context, tx Tx, actions []action) erro
 			err = send(ctx, s.listed, http.MethodGet, a.URL, "")
 		case "sql":
 			_, err = s.db.Unwrap(tx).Run(ctx, assent.Statement{SQL: a.SQL})
+		case "process-start", "process-signal", "process-cancel":
+			err = s.runCommand(ctx, strings.TrimPrefix(a.Do, "process-"), a.command)
+		case "refuse":
+			err = assent.ErrRefused
 		default:
 			err = errors.New("the action fails")
 		}
@@ -225,7 +239,7 @@ func (s *shop[Tx]) order(ctx context.Context, r request) map[string]string {
 
 func (s *shop[Tx]) handleStep(ctx context.Context, r request) error {
 	return assent.HandleStep(ctx, s.service, r.Headers, []byte(r.Body), func(ctx context.Context, tx Tx, a action) (string, error) {
-		_, err := s.makeStep("action")(ctx, tx, a)
+		_, err := s.makeAction("action")(ctx, tx, a)
 		return "done", err
 	}, func(ctx context.Context, tx Tx, call assent.Call[action, string]) error {
 		return s.record(ctx, tx, call.Argument, "compensation")
@@ -233,7 +247,7 @@ func (s *shop[Tx]) handleStep(ctx context.Context, r request) error {
 }
 
 func (s *shop[Tx]) makeReceiver() http.Handler {
-	return assent.Receive(s.service, s.makeStep("received"), s.makeCallback("unreceived"))
+	return assent.Receive(s.service, s.makeAction("received"), s.makeCallback("unreceived"))
 }
 
 func (s *shop[Tx]) work(ctx context.Context, r request) error {
@@ -261,6 +275,9 @@ func (s *shop[Tx]) serveRoute(r *http.Request) (int, string) {
 	switch r.URL.Path {
 	case "/order":
 		return http.StatusOK, string(must(json.Marshal(s.order(ctx, body))))
+	case "/process":
+		status, response := s.serveProcess(ctx, body)
+		return status, string(must(json.Marshal(response)))
 	case "/work", "/work-twice":
 		err, failure = s.work(ctx, body), http.StatusUnprocessableEntity
 	case "/consume":

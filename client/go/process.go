@@ -1,0 +1,266 @@
+package assent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+)
+
+const (
+	processName       = "assent-process"
+	processScheme     = "process:"
+	maxProcessIDBytes = 120
+)
+
+// Signal names an event for which a process can wait, and whose value has the type V:
+//
+//	const paid assent.Signal[Payment] = "paid"
+type Signal[V any] string
+
+// Process starts, signals, cancels and observes the processes of one declaration, whose input has the type I and
+// whose result has the type R. Goroutines may share it.
+type Process[Tx, I, R any] struct {
+	service  *Service[Tx]
+	declared *process[Tx]
+	tx       *Tx // nil unless WithTx has given one
+}
+
+// process is a declaration. Its functions take JSON, and the service's stepsMu protects undos.
+type process[Tx any] struct {
+	name     string
+	version  int
+	function func(run *Run[Tx], input json.RawMessage) (result json.RawMessage, err error)
+	undos    map[string]storedCallback[Tx] // by signal, nil for one without an undo; that of the start has the name ""
+}
+
+// ProcessOption changes the declaration of a process.
+type ProcessOption func(*processOptions)
+
+type processOptions struct{ version int }
+
+// Version sets the number that Run.Version returns in the processes which this code starts. The default is 0.
+func Version(version int) ProcessOption { return func(o *processOptions) { o.version = version } }
+
+// Process declares a function that may run for months. If it returns an error or is cancelled, the steps of its
+// calls are undone in reverse order.
+//
+// The function runs again from its beginning whenever it can go on, and Run then repeats the outcomes of the earlier
+// operations. It must therefore depend only on its input and those outcomes, and have effects only within calls.
+//
+// Declare all processes, with their signals, before the service listens. Process panics if the name is invalid or taken.
+func (s *Service[Tx]) Process[I, R any](name string, function func(*Run[Tx], I) (R, error), options ...ProcessOption) *Process[Tx, I, R] {
+	var collected processOptions
+	for _, option := range options {
+		option(&collected)
+	}
+	declared := &process[Tx]{name: name, version: collected.version, undos: map[string]storedCallback[Tx]{}}
+	declared.function = func(run *Run[Tx], input json.RawMessage) (json.RawMessage, error) {
+		result, err := function(run, run.decodeValue[I]("the input", input))
+		if err != nil {
+			return nil, err
+		}
+		return encodeProcessValue("the result of the process "+name, result)
+	}
+	s.stepsMu.Lock()
+	defer s.stepsMu.Unlock()
+	if !namePattern.MatchString(name) || s.processes[name] != nil {
+		panic(fmt.Sprintf("assent: the name %q of a process is taken, or has more than letters, digits and ._-", name))
+	}
+	s.processes[name] = declared
+	return &Process[Tx, I, R]{service: s, declared: declared}
+}
+
+// OnUndo declares the function that undoes what was committed with the start. It runs last when a process is undone,
+// also if that has never run, and follows the rules of a step's compensation.
+func (p *Process[Tx, I, R]) OnUndo(undo func(ctx context.Context, tx Tx, input I) error) *Process[Tx, I, R] {
+	return p.declareUndo("", decodeCall(func(ctx context.Context, tx Tx, call Call[I, struct{}]) error {
+		return undo(ctx, tx, call.Argument)
+	}))
+}
+
+// Accept declares a signal. Its undo runs if the process is undone, or ends without having used the signal. With a nil
+// undo, an unused signal gives the process the outcome HEURISTIC. Accept panics if the name is invalid or taken.
+func (p *Process[Tx, I, R]) Accept[V any](signal Signal[V], undo func(ctx context.Context, tx Tx, input I, value V) error) *Process[Tx, I, R] {
+	if !namePattern.MatchString(string(signal)) {
+		panic(fmt.Sprintf("assent: the name %q of a signal has more than letters, digits and ._-", signal))
+	}
+	if undo == nil {
+		return p.declareUndo(string(signal), nil)
+	}
+	return p.declareUndo(string(signal), decodeCall(func(ctx context.Context, tx Tx, call Call[I, V]) error {
+		return undo(ctx, tx, call.Argument, call.Result)
+	}))
+}
+
+func (p *Process[Tx, I, R]) declareUndo(signal string, undo storedCallback[Tx]) *Process[Tx, I, R] {
+	p.service.stepsMu.Lock()
+	defer p.service.stepsMu.Unlock()
+	if _, isTaken := p.declared.undos[signal]; isTaken {
+		panic("assent: the process " + p.declared.name + " declares a signal, or the undo of its start, twice")
+	}
+	undos := maps.Clone(p.declared.undos) // readers keep the map without the lock
+	undos[signal] = undo
+	p.declared.undos = undos
+	return p
+}
+
+func (s *Service[Tx]) findProcess(name string) *process[Tx] {
+	s.stepsMu.RLock()
+	defer s.stepsMu.RUnlock()
+	return s.processes[name]
+}
+
+func (s *Service[Tx]) listUndos(declared *process[Tx]) map[string]storedCallback[Tx] {
+	s.stepsMu.RLock()
+	defer s.stepsMu.RUnlock()
+	return declared.undos
+}
+
+// describeSignal returns the members of a signal that its start, its requests and its waits have in common.
+func (s *Service[Tx]) describeSignal(declared *process[Tx], name string) (fields, error) {
+	undo, isDeclared := s.listUndos(declared)[name]
+	if !isDeclared || name == "" {
+		return nil, fmt.Errorf("assent: the process %s has no signal %q: declare it with Accept", declared.name, name)
+	}
+	return fields{"name": name, "hasUndo": undo != nil}, nil
+}
+
+// WithTx returns a Process whose Start, Signal and Cancel take effect if and only if tx commits. The context of one of
+// the library's transactions does the same, so only a transaction that the application has begun needs it.
+func (p *Process[Tx, I, R]) WithTx(tx Tx) *Process[Tx, I, R] {
+	return &Process[Tx, I, R]{p.service, p.declared, &tx}
+}
+
+// Start begins the process with that id, which has up to 120 bytes. If that process exists, Start changes nothing.
+func (p *Process[Tx, I, R]) Start(ctx context.Context, id string, input I) error {
+	s := p.service
+	stored, err := encodeProcessValue("the input of the process "+p.declared.name, input)
+	if err == nil {
+		err = s.checkCallbacks(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	undos, signals := s.listUndos(p.declared), []fields{}
+	for _, name := range slices.Sorted(maps.Keys(undos)) {
+		if signal, err := s.describeSignal(p.declared, name); err == nil {
+			signals = append(signals, signal)
+		}
+	}
+	body := fields{"name": p.declared.name, "version": p.declared.version, "url": s.config.URL + callbackPath + processName,
+		"signingKey": s.makeSigningKey(processName, id), "input": stored, "hasUndo": undos[""] != nil, "signals": signals}
+	if s.config.Application != "" {
+		body["owner"] = s.config.Application
+	}
+	return p.submit(ctx, "start", id, body)
+}
+
+// SignalOption changes one call of Process.Signal.
+type SignalOption func(*signalOptions)
+
+type signalOptions struct{ id string }
+
+// SignalID makes the signals with the same name and id count once, such as those of a repeated webhook.
+func SignalID(id string) SignalOption { return func(o *signalOptions) { o.id = id } }
+
+// Signal gives the process a value, which is kept until the function waits for it.
+func (p *Process[Tx, I, R]) Signal[V any](ctx context.Context, id string, signal Signal[V], value V, options ...SignalOption) error {
+	var collected signalOptions
+	for _, option := range options {
+		option(&collected)
+	}
+	body, err := p.service.describeSignal(p.declared, string(signal))
+	if err != nil {
+		return err
+	}
+	if body["value"], err = encodeProcessValue("the value of the signal "+string(signal), value); err != nil {
+		return err
+	}
+	if collected.id != "" {
+		if !isName(collected.id) {
+			return errors.New("assent: the id of a signal needs 1 to 128 bytes of UTF-8 without control characters")
+		}
+		body["id"] = collected.id
+	}
+	return p.submit(ctx, "signal", id, body)
+}
+
+// Cancel undoes the process. If its function has already returned, the error has the code TXN_DECIDED; within a
+// transaction, the process gets the outcome HEURISTIC instead.
+func (p *Process[Tx, I, R]) Cancel(ctx context.Context, id, reason string) error {
+	return p.submit(ctx, "cancel", id, fields{"reason": shortenMessage(reason)})
+}
+
+// submit writes an outbox row within a transaction, and otherwise sends the request.
+func (p *Process[Tx, I, R]) submit(ctx context.Context, verb, id string, body fields) error {
+	if !isName(id) || len(id) > maxProcessIDBytes {
+		return errors.New("assent: the id of a process needs 1 to 120 bytes of UTF-8 without control characters")
+	}
+	s, tx := p.service, p.tx
+	body["xid"] = id
+	if l := s.findLocal(ctx); tx == nil && l != nil {
+		tx = &l.tx
+	}
+	switch {
+	case tx != nil:
+		_, err := s.sendRow(ctx, *tx, processScheme+verb, body, []SendOption{Key(processScheme + id), Independent()})
+		return err
+	case ctx.Value(localKey{}) != nil:
+		return errors.New("assent: the transaction of this context has ended, or belongs to another service than the process")
+	}
+	return s.Do(ctx, http.MethodPost, "/process/"+verb, body, nil)
+}
+
+// ProcessState is the progress of a process. Its Status is ACTIVE until the function has returned or is cancelled.
+type ProcessState[R any] struct {
+	State
+	Name    string
+	Version int
+	Result  R      // once the function has returned it
+	Error   string // the last one, such as the failure of a call that will be repeated
+	Journal []JournalEntry
+	Current *Operation // nil unless a call or a wait is open
+}
+
+// Operation is a call, a wait or a sleep.
+type Operation struct {
+	Kind, Name string
+	UntilMs    int64 // the deadline of an open wait or sleep, in Unix time
+}
+
+// JournalEntry is an operation that has ended.
+type JournalEntry struct {
+	Kind, Name string
+	Outcome    string // result, failure, signal or timeout
+	Value      json.RawMessage
+	Message    string // of a failure
+	Refused    bool
+	AtMs       int64 // the time of the outcome, in Unix time
+}
+
+// Status returns the state of the process, after waiting up to wait for its end. The error has the code TXN_NOT_FOUND
+// if the cluster does not know it.
+func (p *Process[Tx, I, R]) Status(ctx context.Context, id string, wait time.Duration) (state ProcessState[R], err error) {
+	var found struct {
+		ProcessState[R]
+		Result json.RawMessage
+	}
+	err = p.service.send(ctx, request{method: http.MethodGet, path: "/process/" + url.PathEscape(id), wait: wait, data: &found})
+	if err != nil {
+		return state, err
+	} else if found.Name != p.declared.name {
+		return state, fmt.Errorf("assent: the id %s belongs to the process %s, not to %s", id, found.Name, p.declared.name)
+	}
+	if state = found.ProcessState; len(found.Result) > 0 {
+		if err = json.Unmarshal(found.Result, &state.Result); err != nil {
+			err = fmt.Errorf("assent: the result of the process %s does not fit its type: %w", id, err)
+		}
+	}
+	return state, err
+}

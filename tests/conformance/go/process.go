@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"time"
+
+	"assent"
+)
+
+type script struct {
+	ID     string      `json:"id"`
+	Script []operation `json:"script"`
+}
+
+type operation struct {
+	Op        string   `json:"op"`
+	Name      string   `json:"name,omitempty"`
+	Actions   []action `json:"actions,omitempty"`
+	RetryMs   *int64   `json:"retryMs,omitempty"`
+	TimeoutMs *int64   `json:"timeoutMs,omitempty"`
+	Ms        int64    `json:"ms,omitempty"`
+	UntilMs   int64    `json:"untilMs,omitempty"`
+	Catch     bool     `json:"catch,omitempty"`
+	Swallow   bool     `json:"swallow,omitempty"`
+}
+
+// command is the body of /process, and part of an action.
+type command struct {
+	XID      string  `json:"xid,omitempty"`
+	Input    *script `json:"input,omitempty"`
+	Name     string  `json:"name,omitempty"`
+	Value    string  `json:"value,omitempty"`
+	SignalID string  `json:"signalId,omitempty"`
+}
+
+const (
+	paid     assent.Signal[string] = "paid"
+	approval assent.Signal[string] = "approval"
+)
+
+func toDuration(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func (s *shop[Tx]) declareProcess() {
+	s.script = s.service.Process("script", func(run *assent.Run[Tx], input script) ([]string, error) {
+		return s.runScript(run, input.ID, input.Script)
+	}, assent.Version(1))
+	s.script.Accept(approval, nil).Accept(paid, func(ctx context.Context, tx Tx, input script, value string) error {
+		return s.record(ctx, tx, action{ID: input.ID}, "refund:"+value)
+	}).OnUndo(func(ctx context.Context, tx Tx, input script) error {
+		return s.record(ctx, tx, action{ID: input.ID}, "unstart")
+	})
+}
+
+func (s *shop[Tx]) runScript(run *assent.Run[Tx], id string, operations []operation) ([]string, error) {
+	texts := []string{}
+	var rest []operation
+	defer func() { // nothing can catch a stop, but a deferred function can try to go on
+		if len(rest) > 0 {
+			_, _ = s.runScript(run, id, rest)
+		}
+	}()
+	for i, o := range operations {
+		if o.Swallow {
+			rest = operations[i+1:]
+		}
+		text, err := s.runOperation(run, id, o)
+		rest = nil
+		_, hasFailed := errors.AsType[*assent.CallError](err)
+		switch {
+		case err == nil:
+		case o.Swallow:
+			text = "swallowed"
+		case o.Catch && hasFailed:
+			text = "failed"
+		case o.Catch && errors.Is(err, assent.ErrTimeout):
+			text = "timeout"
+		default:
+			return nil, err
+		}
+		texts = append(texts, text)
+	}
+	return texts, nil
+}
+
+func (s *shop[Tx]) runOperation(run *assent.Run[Tx], id string, o operation) (string, error) {
+	switch {
+	case o.Op == "call":
+		return s.runCall(run, id, o)
+	case o.Op == "wait" && o.TimeoutMs != nil:
+		return run.WaitFor(assent.Signal[string](o.Name), toDuration(*o.TimeoutMs))
+	case o.Op == "wait":
+		return run.Wait(assent.Signal[string](o.Name)), nil
+	case o.Op == "sleep" && o.UntilMs != 0:
+		run.SleepUntil(time.UnixMilli(o.UntilMs))
+	case o.Op == "sleep":
+		run.Sleep(toDuration(o.Ms))
+	default:
+		return "", errors.New("the process was told to throw")
+	}
+	return "slept", nil
+}
+
+func (s *shop[Tx]) runCall(run *assent.Run[Tx], id string, o operation) (string, error) {
+	if o.Name == "first" && os.Getenv("CHANGED_CODE") == "1" {
+		o.Name = "second"
+	}
+	var options []assent.TransactionOption
+	if o.RetryMs != nil {
+		options = append(options, assent.RetryFor(toDuration(*o.RetryMs)))
+	}
+	if o.TimeoutMs != nil {
+		options = append(options, assent.Timeout(toDuration(*o.TimeoutMs)))
+	}
+	return run.Call(o.Name, func(ctx context.Context, tx Tx, r request) (string, error) {
+		return "done:" + o.Name, s.recordAndRun(ctx, tx, r, "call:"+o.Name)
+	}, request{ID: id, Actions: o.Actions}, options...)
+}
+
+func (s *shop[Tx]) runCommand(ctx context.Context, verb string, c command) error {
+	switch verb {
+	case "start":
+		return s.script.Start(ctx, c.XID, *c.Input)
+	case "signal":
+		return s.script.Signal(ctx, c.XID, assent.Signal[string](c.Name), c.Value, assent.SignalID(c.SignalID))
+	}
+	return s.script.Cancel(ctx, c.XID, "the process was told to cancel")
+}
+
+func (s *shop[Tx]) serveProcess(ctx context.Context, r request) (status int, response map[string]any) {
+	var err error
+	if response = map[string]any{}; r.Do == "status" {
+		var state assent.ProcessState[[]string]
+		state, err = s.script.Status(ctx, r.XID, toDuration(r.WaitMs))
+		response = map[string]any{"status": state.Status, "result": state.Result, "position": len(state.Journal)}
+	} else {
+		err = s.runCommand(ctx, r.Do, r.command)
+	}
+	if err != nil {
+		return http.StatusUnprocessableEntity, map[string]any{"error": err.Error()}
+	}
+	return http.StatusOK, response
+}
