@@ -1,9 +1,10 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 
 import { queryCaller } from "./caller.js";
-import { CALLBACK_PATH, CALLER_NAME, type Core, PROBE_NAME } from "./core.js";
+import { CALLBACK_PATH, CALLER_NAME, type Core, PROBE_NAME, PROCESS_NAME } from "./core.js";
 import { type Answer, serveCall } from "./http.js";
 import { nameService } from "./maintenance.js";
+import { type RunBody, runProcess, type UndoBody, undoProcess } from "./process.js";
 import { deriveKey, readHeader, readId, verifyCall } from "./signature.js";
 import { type CallbackBody, runCallback } from "./step.js";
 import type { Location } from "./table.js";
@@ -16,9 +17,8 @@ function isSigned<Tx>(core: Core<Tx>, name: string, headers: IncomingHttpHeaders
   const { url, keys } = core.client.settings;
   if (!url) return false;
   const names = core.steps.get(name)?.names ?? [name];
-  const derived = keys.flatMap((key) =>
-    names.map((registered) => deriveKey(key, registered, readId(headers, "branch"))),
-  );
+  const subject = readId(headers, name === PROCESS_NAME ? "xid" : "branch");
+  const derived = keys.flatMap((key) => names.map((registered) => deriveKey(key, registered, subject)));
   return verifyCall("signature", derived, [new URL(url + CALLBACK_PATH + name).pathname], headers, body);
 }
 
@@ -37,8 +37,16 @@ export function serveCallback<Tx>(
     if (!isSigned(core, name, headers, body))
       return [401, "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY"];
     if (name === CALLER_NAME && op === "query") {
-      const hasCommitted = await queryCaller(core, key, JSON.parse(body.toString()) as Location);
-      return hasCommitted ? [200, { step: "done" }] : [409, { step: "absent" }];
+      const committed = await queryCaller(core, key, JSON.parse(body.toString()) as Location);
+      return committed ? [200, { step: "done", ...committed }] : [409, { step: "absent" }];
+    }
+    if (name === PROCESS_NAME && op === "callback") {
+      await runProcess(core, key.xid, readHeader(headers, "incarnation"), JSON.parse(body.toString()) as RunBody);
+      return [200, { step: "done" }];
+    }
+    if (name === PROCESS_NAME && op === "compensate") {
+      await undoProcess(core, key, JSON.parse(body.toString()) as UndoBody);
+      return [200, { step: "done" }, { "assent-work": "undone" }];
     }
     if (!step) return [500, `this service has no step ${name}: declare it, or list it in formerNames`];
     const isUndone = await runCallback(core, step, op, key, JSON.parse(body.toString()) as CallbackBody);

@@ -7,7 +7,7 @@ import { describe, EndedByWork, hasCode, OutcomeUnknown, RolledBack } from "./er
 import { Local, type RowKey, STATE, WHERE_KEY } from "./local.js";
 import { drawHex, drawId, signQuery } from "./signature.js";
 import { checkLocation, describeCallerRow, type Location } from "./table.js";
-import { type Announcement, shortenFailure, Transaction } from "./transaction.js";
+import { type Announcement, Transaction } from "./transaction.js";
 
 const CONFIRM_WAIT_MS = 10_000;
 const CONCLUSION_MS = 60_000;
@@ -23,16 +23,20 @@ export interface TransactionOptions {
   isolation?: Isolation;
 }
 
-/** Finds the caller's row, or bars it. Returns whether it has committed. */
-export function queryCaller<Tx>(core: Core<Tx>, key: RowKey, theirs: Location): Promise<boolean> {
+/** Finds the caller's row, or bars it. Returns nothing unless it has committed. Only a call's row has a result. */
+export function queryCaller<Tx>(
+  core: Core<Tx>,
+  key: RowKey,
+  theirs: Location,
+): Promise<{ result: unknown } | undefined> {
   return Local.run(core.database, async (local) => {
-    if ((await local.put(key, STATE.barred)).state === STATE.done) return true;
+    if ((await local.put(key, STATE.barred)).state === STATE.done) return { result: await local.readResult(key) };
     await checkLocation(local, theirs);
-    return false;
+    return undefined;
   });
 }
 
-function announceQuery<Tx>(core: Core<Tx>, { xid, branch }: RowKey, here: Location): Announcement {
+export function announceQuery<Tx>(core: Core<Tx>, { xid, branch }: RowKey, here: Location): Announcement {
   const { url, signingKey } = core.describeCallback(CALLER_NAME, branch);
   return {
     fields: { callerBranch: branch, queryUrl: url, querySigningKey: signingKey, queryPayload: here },
@@ -51,8 +55,9 @@ function isRefusedCommit(error: unknown): boolean {
 }
 
 /** A local transaction whose commit decides a global one. */
-class Caller<Tx> {
-  readonly #key: RowKey;
+export class Caller<Tx> {
+  /** The JSON that commits in the row. */
+  keptResult: string | undefined;
   /** The number of steps and requests that a rollback to a savepoint could follow. */
   #marks = 0;
   /** Where the query will look for the row, once that is certain to be written. */
@@ -60,16 +65,18 @@ class Caller<Tx> {
 
   constructor(
     private readonly core: Core<Tx>,
-    private readonly transaction: Transaction,
+    protected readonly transaction: Transaction,
+    private readonly key: RowKey,
     private readonly local: Local<Tx>,
     /** The location, if it was known before the transaction's snapshot. */
     private readonly known: Location | undefined,
   ) {
-    this.#key = { xid: transaction.xid, branch: `caller-${drawHex(16)}` };
     local.transaction = transaction;
     transaction.afterWork = (): Promise<unknown> | undefined => this.#markWork();
-    if (known && core.isReachable && transaction.cluster === core.client)
-      transaction.announcement = announceQuery(core, this.#key, known);
+  }
+
+  protected get needsDelegation(): boolean {
+    return !this.transaction.isConfirmed;
   }
 
   /** Counts a step or request in a row. A rollback to a savepoint around it takes that count back, and a release not. */
@@ -79,7 +86,7 @@ class Caller<Tx> {
     this.#marks++;
     return local.enqueue(async () => {
       await this.core.table.locate();
-      await local.put({ xid: this.#key.xid, branch: "!work" }, STATE.confirmed);
+      await local.put({ xid: this.key.xid, branch: "!work" }, STATE.confirmed);
     });
   }
 
@@ -87,7 +94,7 @@ class Caller<Tx> {
     const { transaction, local } = this;
     let result: T;
     try {
-      result = await runInContext({ transaction, local, isExplicit: false }, () => work(local));
+      result = await runInContext({ transaction, local, batch: undefined, isExplicit: false }, () => work(local));
       transaction.end();
       if (!transaction.failure && transaction.unvoted.size > 0) await transaction.claimRequests();
       if (transaction.failure) throw transaction.failure.cause;
@@ -98,7 +105,7 @@ class Caller<Tx> {
     await local.commit().catch((error: unknown) => this.#recover(error));
     // The first callers record the cluster in their own transactions, and so take turns.
     if (this.#here && transaction.cluster === this.core.client) void this.core.track(this.core.table.recordCluster());
-    if (transaction.hasBegun) await this.#conclude();
+    if (transaction.hasBegun) await this.conclude();
     return result;
   }
 
@@ -110,7 +117,7 @@ class Caller<Tx> {
     if (this.#marks > 0) {
       await local.prove({
         statement: `delete from assent_branch ${WHERE_KEY} and calls = ?`,
-        values: [this.#key.xid, "!work", this.#marks],
+        values: [this.key.xid, "!work", this.#marks],
         failure: "the transaction has rolled back to a savepoint around a step",
       });
     }
@@ -121,10 +128,10 @@ class Caller<Tx> {
     }
     const here = await core.table.locate();
     if (transaction.cluster === core.client) await core.table.recordClusterWithin(local);
-    const row = describeCallerRow(local.isPostgresql, this.#key, this.known);
-    if (transaction.isConfirmed) local.proof = row;
+    const row = describeCallerRow(local.isPostgresql, this.key, this.known, this.keptResult);
+    if (!this.needsDelegation) local.proof = row;
     await local.prepareCommit();
-    if (!transaction.isConfirmed) {
+    if (this.needsDelegation) {
       await local.prove(row); // before the delegation, so that an early query waits for its lock
       await this.#delegate(here);
     }
@@ -144,9 +151,9 @@ class Caller<Tx> {
 
   async #delegate(here: Location): Promise<void> {
     const { transaction, core } = this;
-    const { url, signingKey } = core.describeCallback(CALLER_NAME, this.#key.branch);
+    const { url, signingKey } = core.describeCallback(CALLER_NAME, this.key.branch);
     const incarnation = transaction.incarnation || undefined;
-    const body = { ...this.#key, incarnation, queryUrl: url, signingKey, payload: here };
+    const body = { ...this.key, incarnation, queryUrl: url, signingKey, payload: here };
     const delegation = await transaction
       .request<{ status: string; hasConfirms?: boolean }>("POST", "/transaction/delegate", body)
       .catch((error: unknown) => {
@@ -162,17 +169,17 @@ class Caller<Tx> {
   /** Returns only if the transaction has committed in spite of the error. */
   async #recover(error: unknown): Promise<void> {
     const hasCommitted = this.#here
-      ? await queryCaller(this.core, this.#key, this.#here).catch(() => undefined)
+      ? await queryCaller(this.core, this.key, this.#here).then(Boolean, () => undefined)
       : undefined;
     if (hasCommitted) return;
     if (hasCommitted === false || isRefusedCommit(error)) throw await this.#rollBack(error);
-    throw new OutcomeUnknown(error, this.#key.xid);
+    throw new OutcomeUnknown(error, this.key.xid);
   }
 
   /** A failure rarely matters, since the cluster then queries the row. */
-  async #conclude(): Promise<void> {
+  protected async conclude(): Promise<void> {
     const { cluster, hasConfirms } = this.transaction;
-    const [path, body] = ["/transaction/conclude", { ...this.#key, committed: true }];
+    const [path, body] = ["/transaction/conclude", { ...this.key, committed: true }];
     const concludeLater = (): void =>
       void this.core.track(cluster.request("POST", path, body, { purpose: "background", timeoutMs: CONCLUSION_MS }));
     if (!hasConfirms) return concludeLater();
@@ -189,7 +196,7 @@ class Caller<Tx> {
     if (transaction.mayHaveBegun) {
       const wait = new AbortController();
       const limit = sleep(Math.max(transaction.countRemainingMs(), MIN_ROLLBACK_WAIT_MS), undefined, wait);
-      await Promise.race([this.core.track(this.#reportRollback()), limit]);
+      await Promise.race([this.core.track(this.reportRollback()), limit]);
       wait.abort();
     }
     return transaction.isHeuristic
@@ -198,18 +205,11 @@ class Caller<Tx> {
   }
 
   /** If the cluster is not told, its timeout does the same. */
-  async #reportRollback(): Promise<void> {
+  protected async reportRollback(): Promise<void> {
     const { transaction } = this;
     await transaction.prepareRollback();
-    const { xid, isHeuristic, failedStep } = transaction;
-    const body = {
-      xid,
-      reason: "the caller has failed",
-      callerBranch: this.#key.branch,
-      outcome: isHeuristic ? "HEURISTIC" : undefined,
-      failedBranch: failedStep?.branch,
-      failure: (failedStep && shortenFailure(failedStep.message)) || undefined,
-    };
+    const { xid, branch } = this.key;
+    const body = { xid, reason: "the caller has failed", callerBranch: branch, ...transaction.describeFailure() };
     await transaction
       .request("POST", "/transaction/rollback", body, { waitMs: COMPENSATION_WAIT_MS })
       .catch((error: unknown) => {
@@ -219,23 +219,35 @@ class Caller<Tx> {
   }
 }
 
+export function createTransaction<Tx>(core: Core<Tx>, options: TransactionOptions): Transaction {
+  const transaction = new Transaction(core.chooseCluster(), drawId("tx-"));
+  const { application } = core.client.settings;
+  if (application) transaction.labels.set("owner", application);
+  if (options.businessKey) transaction.labels.set("businessKey", options.businessKey);
+  if (options.timeoutMs) transaction.deadline = performance.now() + options.timeoutMs;
+  return transaction;
+}
+
+export function drawCallerKey({ xid }: Transaction): RowKey {
+  return { xid, branch: `caller-${drawHex(16)}` };
+}
+
 /** `work` must call the application's function through `Local.lend()`. */
 export async function runCaller<Tx, T>(
   core: Core<Tx>,
   work: (local: Local<Tx>) => Promise<T>,
   options: TransactionOptions,
 ): Promise<T> {
-  const transaction = new Transaction(core.chooseCluster(), drawId("tx-"));
-  const { application } = core.client.settings;
-  if (application) transaction.labels.set("owner", application);
-  if (options.businessKey) transaction.labels.set("businessKey", options.businessKey);
-  if (options.timeoutMs) transaction.deadline = performance.now() + options.timeoutMs;
+  const transaction = createTransaction(core, options);
   await core.prepareCallers();
   const known = core.table.knownLocation;
   const local = await Local.begin(core.database, "callers", options.isolation).catch((error: unknown) => {
     throw new RolledBack(error, transaction.xid);
   });
-  return new Caller(core, transaction, local, known).run(work);
+  const key = drawCallerKey(transaction);
+  if (known && core.isReachable && transaction.cluster === core.client)
+    transaction.announcement = announceQuery(core, key, known);
+  return new Caller(core, transaction, key, local, known).run(work);
 }
 
 export function checkNotNested(): void {

@@ -2,8 +2,16 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { IncomingHttpHeaders } from "node:http";
 
 import type { Cluster } from "./client.js";
+import type { Database } from "./database.js";
 import type { Local } from "./local.js";
 import type { Transaction } from "./transaction.js";
+
+/** A transaction that the application has begun. */
+export interface OwnTransaction {
+  tx: unknown;
+  database: Database<unknown>;
+  isOpen: boolean;
+}
 
 /** What follows a chain of calls. */
 export interface Context {
@@ -11,6 +19,8 @@ export interface Context {
   transaction?: Transaction | undefined;
   /** The database transaction that the library has begun. */
   local?: Local<unknown> | undefined;
+  /** The application's own transaction, within `withOutbox()`. */
+  batch?: OwnTransaction | undefined;
   /** The headers of the request that is being served. */
   received?: IncomingHttpHeaders;
   /** The application has named this context, so it cannot be that of another request. */
@@ -33,6 +43,12 @@ export function readContext(): Context {
 
 export function runInContext<T>(changes: Context, work: () => T): T {
   return storage.run({ ...readContext(), ...changes }, work);
+}
+
+/** Returns the database transaction within which the present code runs, if the library knows of one. */
+export function findOpenTransaction(): OwnTransaction | undefined {
+  const { local, batch } = readContext();
+  return [batch, local].find((one) => one?.isOpen);
 }
 
 export function injectReceivedTrace(headers: Record<string, string>): void {

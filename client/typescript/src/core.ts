@@ -2,6 +2,7 @@ import { Client, type Cluster } from "./client.js";
 import type { Config } from "./config.js";
 import { readContext } from "./context.js";
 import type { Database } from "./database.js";
+import type { ProcessDeclaration } from "./process.js";
 import type { Receiver } from "./receiver.js";
 import { deriveKey } from "./signature.js";
 import type { Declaration } from "./step.js";
@@ -10,7 +11,13 @@ import { GuardTable, type Location } from "./table.js";
 export const CALLBACK_PATH = "/assent/steps/";
 export const CALLER_NAME = "assent-caller";
 export const PROBE_NAME = "assent-probe";
+export const PROCESS_NAME = "assent-process";
 export const NEEDS_URL = "set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY";
+
+/** Whether the text may be the name of a step, a process, a call or a signal. */
+export function isDeclarable(name: string): boolean {
+  return typeof name === "string" && /^[A-Za-z0-9][\w.-]{0,127}$/.test(name);
+}
 
 /** What the parts of one service share. */
 export class Core<Tx> {
@@ -18,6 +25,7 @@ export class Core<Tx> {
   readonly table: GuardTable;
   /** By their present and former names. */
   readonly steps = new Map<string, Declaration<Tx>>();
+  readonly processes = new Map<string, ProcessDeclaration<Tx>>();
   /** By their paths. */
   readonly receivers = new Map<string, Receiver<Tx>>();
   /** The application has a `fetch` that joins. */

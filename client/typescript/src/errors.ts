@@ -45,9 +45,43 @@ export class EndedByWork extends Error {
   }
 }
 
-/** What the action of a receiver or of `handleStep()` throws to decline its step. */
+/** What the action of a receiver or of `handleStep()` throws to decline its step, and a call of a process to decline. */
 export class Refused extends Error {
   override name = "Refused";
+}
+
+/** A call of a process has failed for good, and its steps are compensated. */
+export class CallFailed extends Error {
+  override name = "CallFailed";
+
+  constructor(
+    readonly callName: string,
+    /** The message of the work's error. A replay could not give the error itself. */
+    readonly reason: string,
+    /** The work has thrown `Refused`. Otherwise it has failed until its `retryMs` had passed. */
+    readonly isRefused: boolean,
+  ) {
+    super(`the call ${callName} has ${isRefused ? "refused" : "failed"}: ${reason}`);
+  }
+}
+
+/** A process has waited for a signal in vain. */
+export class WaitTimedOut extends Error {
+  override name = "WaitTimedOut";
+
+  constructor(readonly signalName: string) {
+    super(`the signal ${signalName} has not come in time`);
+  }
+}
+
+/** Whether the error is a `Refused`, or is caused by one. */
+export function isRefusal(error: unknown): boolean {
+  const seen = new Set<Error>();
+  for (let cause = error; cause instanceof Error && !seen.has(cause); cause = cause.cause) {
+    if (cause instanceof Refused) return true;
+    seen.add(cause);
+  }
+  return false;
 }
 
 export function describe(error: unknown): string {

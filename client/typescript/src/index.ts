@@ -1,12 +1,16 @@
+export type { CallOptions } from "./call.js";
 export type { TransactionOptions } from "./caller.js";
 export { type Acknowledgement, Client, type Plan, type RequestOptions, type State } from "./client.js";
 export type { Config } from "./config.js";
 export type { ConsumeOptions, MessageHeaders } from "./consumer.js";
 export { getStepId, getXid } from "./context.js";
 export { type Connection, type Database, type Dialect, type Isolation, type Rows, wrapDatabase } from "./database.js";
-export { AssentError, OutcomeUnknown, Refused, RolledBack } from "./errors.js";
+export { AssentError, CallFailed, OutcomeUnknown, Refused, RolledBack, WaitTimedOut } from "./errors.js";
 export type { StepHandlers } from "./guard.js";
+export type { JournalEntry, Recorded } from "./journal.js";
 export type { SendOptions } from "./outbox.js";
+export type { Process, ProcessOptions, ProcessState, Signal, SignalFate } from "./process.js";
 export type { ReceiverOptions } from "./receiver.js";
+export type { Run } from "./run.js";
 export { Service } from "./service.js";
 export type { Call, Callback, Step, StepOptions } from "./step.js";

@@ -67,13 +67,15 @@ export class Local<Tx> {
   beforeCommit: (() => Promise<unknown>)[] = [];
   afterCommit?: () => void;
   isOpen = true;
+  readonly isPostgresql: boolean;
   readonly watch: Watch;
   #queue: Promise<unknown> | undefined;
 
   private constructor(
-    readonly isPostgresql: boolean,
+    readonly database: Database<unknown>,
     private readonly connection: Connection<Tx>,
   ) {
+    this.isPostgresql = database.dialect === "postgresql";
     this.watch = connection.watch ?? new Watch();
     locals.set(this.watch, this).set(Object(connection.tx) as object, this);
   }
@@ -81,7 +83,7 @@ export class Local<Tx> {
   static async begin<Tx>(database: Database<Tx>, pool: PoolName, isolation?: Isolation): Promise<Local<Tx>> {
     if (isolation && !ISOLATIONS.includes(isolation))
       throw new TypeError(`the isolation level must be one of: ${ISOLATIONS.join(", ")}`);
-    return new Local(database.dialect === "postgresql", await database.begin(pool, isolation));
+    return new Local(database, await database.begin(pool, isolation));
   }
 
   /**
@@ -95,13 +97,17 @@ export class Local<Tx> {
   ): Promise<T> {
     const local = await Local.begin(database, "steps", isolation);
     try {
-      const result = await runInContext({ transaction: undefined, local }, () => work(local));
+      const result = await runInContext({ transaction: undefined, local, batch: undefined }, () => work(local));
       await local.prepareCommit();
       await local.commit();
       return result;
     } finally {
       await local.rollback();
     }
+  }
+
+  get tx(): Tx {
+    return this.connection.tx;
   }
 
   query(statement: string, ...values: unknown[]): Promise<Rows> {

@@ -83,7 +83,13 @@ export function serveRequest<Tx>(
   next: () => void,
 ): void {
   const { headers, method } = request;
-  const plain: Context = { received: headers, transaction: undefined, local: undefined, isExplicit: false };
+  const plain: Context = {
+    received: headers,
+    transaction: undefined,
+    local: undefined,
+    batch: undefined,
+    isExplicit: false,
+  };
   const target = method === "POST" ? readTarget(request) : "";
   const [name, receiver] = [CALLBACK.exec(target)?.[1], core.receivers.get(target.split("?", 1)[0] ?? "")];
   const proceed = (context: Context): void => {

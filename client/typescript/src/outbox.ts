@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Plan } from "./client.js";
-import { readContext } from "./context.js";
+import { findOpenTransaction, readContext, runInContext } from "./context.js";
 import type { Core } from "./core.js";
 import { type Query, readText } from "./database.js";
 import { AssentError, describe, hasCode } from "./errors.js";
@@ -62,7 +62,7 @@ async function checkOpen(query: Query): Promise<void> {
 
 /** Whether the text fits a key, an xid or a branch. */
 export function isName(text: string): boolean {
-  return /^\P{Cc}+$/u.test(text) && Buffer.byteLength(text) <= 128;
+  return /^[^\p{Cc}\p{Cs}]+$/u.test(text) && Buffer.byteLength(text) <= 128;
 }
 
 export class Outbox<Tx> {
@@ -127,11 +127,22 @@ export class Outbox<Tx> {
       .then(() => (this.#isNotifying = false));
   }
 
-  /** Returns the row's xid, or undefined if a compensation's message is discarded. */
-  async send(tx: Tx, url: string, payload: unknown, options: SendOptions): Promise<string | undefined> {
+  /** Returns the open transaction of the asynchronous context. */
+  findPresentTransaction(): Tx | undefined {
+    const present = findOpenTransaction();
+    if (present && present.database !== this.core.database)
+      throw new TypeError("this runs within a transaction of another adapter: give it a tx of its own database");
+    return present?.tx as Tx | undefined;
+  }
+
+  /**
+   * Returns the row's xid, or undefined if a compensation's message is discarded. A failure of `buildPayload` counts as
+   * one of the send.
+   */
+  async send(tx: Tx, url: string, buildPayload: () => unknown, options: SendOptions): Promise<string | undefined> {
     let message: Message;
     try {
-      message = this.#encode(url, payload, options);
+      message = this.#encode(url, buildPayload(), options);
     } catch (error) {
       const { watch } = findLocal(tx) ?? {};
       if (watch) watch.refusal ??= error as Error; // nobody may be waiting for this send
@@ -198,6 +209,8 @@ export class Outbox<Tx> {
   #sendWithin(local: Local<unknown>, message: Message, isIndependent = false): Promise<string | undefined> {
     const query: Query = (statement, values = []) => local.query(statement, ...values);
     return local.enqueue(async () => {
+      if (local.step?.role === "step" && message.url.startsWith("process:"))
+        throw new Error("a step cannot start, signal or cancel a process, because its rollback could not undo that");
       const step = isIndependent ? undefined : local.step;
       const marker = step && { xid: step.key.xid, branch: `${step.key.branch}!sent` };
       let parent: Parent | undefined;
@@ -223,7 +236,9 @@ export class Outbox<Tx> {
   /** Sends in a transaction of the application, whose commit the library does not see. */
   async #sendAlone(query: Query, message: Message): Promise<string> {
     if (message.key !== undefined && !this.#isPostgresql)
-      throw new TypeError("on MariaDB and MySQL, a message with a key needs withOutbox() in your own transaction");
+      throw new TypeError(
+        "on MariaDB and MySQL, a process or a message with a key needs withOutbox() in your own transaction",
+      );
     await checkOpen(query);
     const xid = await this.#insert(query, message);
     this.#notifyLeaderSoon();
@@ -245,12 +260,14 @@ export class Outbox<Tx> {
         return xid;
       }));
     this.#batches.set(tx as object, { add });
+    const batch = { tx, database: this.core.database, isOpen: true };
     try {
-      const result = await work();
+      const result = await runInContext({ batch }, work);
       if (await last) this.#notifyLeaderSoon();
       for (const takePosition of positions) await takePosition();
       return result;
     } finally {
+      batch.isOpen = false;
       this.#batches.delete(tx as object);
       await last.catch(() => undefined); // no insert may follow the application's rollback
     }

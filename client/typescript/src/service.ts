@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { checkNotNested, runCaller, type TransactionOptions } from "./caller.js";
-import type { Client, Plan } from "./client.js";
+import type { Client, Fields, Plan } from "./client.js";
 import type { Config } from "./config.js";
 import { consumeMessage, type ConsumeOptions, handleStep, type MessageHeaders } from "./consumer.js";
 import { runDetached } from "./context.js";
@@ -12,6 +12,7 @@ import type { StepHandlers } from "./guard.js";
 import { probeUrl, pruneRegularly } from "./maintenance.js";
 import { serveRequest } from "./middleware.js";
 import { Outbox, type SendOptions } from "./outbox.js";
+import { type Process, ProcessDeclaration, type ProcessOptions } from "./process.js";
 import { declareReceiver, type Receiver, type ReceiverOptions } from "./receiver.js";
 import { declareStep, type Step, type StepOptions } from "./step.js";
 import { checkSteps } from "./testing.js";
@@ -49,6 +50,18 @@ export class Service<Tx> {
     options: StepOptions<Tx, A, R, KeepsResult>,
   ): Step<A, R> {
     return declareStep(this.#core, name, options);
+  }
+
+  /**
+   * Declares a function that may run for months, and whose calls are undone if it throws or is cancelled. Declare all
+   * before the service listens.
+   */
+  declareProcess<Input, Result, Signals = Record<never, never>>(
+    name: string,
+    options: ProcessOptions<Tx, Input, Result, Signals>,
+  ): Process<Tx, Input, Result, Signals> {
+    const untyped = options as ProcessOptions<Tx, unknown, unknown, Fields>;
+    return new ProcessDeclaration(this.#core, this.#outbox, name, untyped) as Process<Tx, Input, Result, Signals>;
   }
 
   /**
@@ -109,7 +122,7 @@ export class Service<Tx> {
    * compensation are discarded too, unless a later message of their key has left.
    */
   async send(tx: Tx, url: string, payload: unknown, options: SendOptions = {}): Promise<void> {
-    await this.#outbox.send(tx, url, payload, options);
+    await this.#outbox.send(tx, url, () => payload, options);
   }
 
   /**
@@ -122,7 +135,7 @@ export class Service<Tx> {
 
   /** Starts a saga through the outbox, if and only if `tx` commits, and returns its xid. */
   startSaga(tx: Tx, plan: Plan & { xid?: never }): Promise<string | undefined> {
-    return this.#outbox.send(tx, "saga:", plan, {});
+    return this.#outbox.send(tx, "saga:", () => plan, {});
   }
 
   /**

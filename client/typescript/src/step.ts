@@ -1,5 +1,5 @@
 import { readContext } from "./context.js";
-import { CALLER_NAME, type Core, PROBE_NAME } from "./core.js";
+import { CALLER_NAME, type Core, isDeclarable, PROBE_NAME, PROCESS_NAME } from "./core.js";
 import type { Isolation } from "./database.js";
 import { describe, EndedByWork } from "./errors.js";
 import { describeFinish, Local, type RowKey, STATE } from "./local.js";
@@ -82,7 +82,7 @@ export function declareStep<Tx, A, R, KeepsResult extends boolean>(
 ): Step<A, R> {
   const names = [name, ...(options.formerNames ?? [])];
   for (const one of names) {
-    if (!/^[A-Za-z0-9][\w.-]{0,127}$/.test(one) || [CALLER_NAME, PROBE_NAME].includes(one) || core.steps.has(one)) {
+    if (!isDeclarable(one) || [CALLER_NAME, PROBE_NAME, PROCESS_NAME].includes(one) || core.steps.has(one)) {
       throw new TypeError(`the name ${one} of a step is taken, or has more than letters, digits and ._-`);
     }
     core.steps.set(one, { ...options, names } as Declaration<Tx>);
@@ -141,7 +141,7 @@ export type CallbackBody = Payload | { payload: Payload; resultKind: string; res
 /** Returns whether the row now says that work was undone. */
 export async function runCallback<Tx>(
   core: Core<Tx>,
-  step: Declaration<Tx>,
+  step: Omit<Declaration<Tx>, "action" | "names">,
   op: string,
   key: RowKey,
   body: CallbackBody,

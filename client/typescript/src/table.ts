@@ -46,14 +46,21 @@ export async function checkLocation(local: Local<unknown>, theirs: Location): Pr
   }
 }
 
-/** Inserts a caller's row. With `here`, it does so only in that database. */
-export function describeCallerRow(isPostgresql: boolean, { xid, branch }: RowKey, here?: Location): Proof {
+/** Inserts a caller's row. With `here`, it does so only in that database. A `result` is JSON. */
+export function describeCallerRow(
+  isPostgresql: boolean,
+  { xid, branch }: RowKey,
+  here?: Location,
+  result?: string,
+): Proof {
   const name = isPostgresql ? "current_database()" : "database()";
   const source = here ? `from assent_branch ${WHERE_KEY} and token = ${BigInt(here.identity)} and ${name} = ?` : "";
+  const [columns, values] = result ? ["xid, branch, result", [xid, branch, result]] : ["xid, branch", [xid, branch]];
   return {
-    statement: `insert into assent_branch (xid, branch, state, token) select ?, ?, ${STATE.done}, 0 ${source}
+    statement: `insert into assent_branch (${columns}, state, token)
+      select ${values.map(() => "?").join(", ")}, ${STATE.done}, 0 ${source}
       ${isPostgresql ? `returning ${DURABLE}` : ""}`,
-    values: here ? [xid, branch, OWN_XID, "database", here.database] : [xid, branch],
+    values: here ? [...values, OWN_XID, "database", here.database] : values,
     failure: "the caller's transaction is in another database than the pool for steps",
   };
 }

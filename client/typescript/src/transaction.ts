@@ -246,6 +246,16 @@ export class Transaction {
     await this.claimRequests();
   }
 
+  /** Returns what a rollback tells the cluster about its cause. */
+  describeFailure(): Fields {
+    const { isHeuristic, failedStep } = this;
+    return {
+      outcome: isHeuristic ? "HEURISTIC" : undefined,
+      failedBranch: failedStep?.branch,
+      failure: (failedStep && shortenFailure(failedStep.message)) || undefined,
+    };
+  }
+
   /** Refuses further work. */
   end(): void {
     this.isEnded = true;

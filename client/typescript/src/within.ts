@@ -17,5 +17,8 @@ async function findContext<Tx>(core: Core<Tx>, owner: object): Promise<Context> 
 /** Runs `work` in the context of a request or a transaction, whatever the present context is. */
 export async function runWithin<Tx, T>(core: Core<Tx>, owner: object, work: () => T): Promise<Awaited<T>> {
   const context = await findContext(core, owner);
-  return await runInContext({ transaction: undefined, local: undefined, ...context, isExplicit: true }, work);
+  return await runInContext(
+    { transaction: undefined, local: undefined, batch: undefined, ...context, isExplicit: true },
+    work,
+  );
 }

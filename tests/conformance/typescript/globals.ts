@@ -11,6 +11,10 @@ declare global {
   const db: NodePgDatabase;
   const service: Service<Parameters<Parameters<NodePgDatabase["transaction"]>[0]>[0]>;
   const reserve: Step<number, void>;
+  const orderFromSupplier: Step<number, void>;
+  const orderFromPartner: Step<number, void>;
+  function refund(tx: unknown, payment: string): Promise<void>;
+  function markCancelled(tx: unknown, id: number): Promise<void>;
   class AppModule {}
   class Order {}
   interface Tables {

@@ -31,6 +31,7 @@ test("signatures are those of the specification", () => {
   const [, form, queryHash] = /Assent-Query: (branch=caller-.*),v1=(\w+)/.exec(page);
   assert.equal(signQuery(KEY, XID, form), queryHash);
   assert.ok(page.includes(deriveSenderKey(KEY, "order-7")));
+  assert.ok(page.includes(deriveKey(KEY, "assent-process", "order-7")));
   const rows = [...page.matchAll(/^\| `(\/.*)` \| `([0-9a-f]{64})` \|$/gm)];
   assert.equal(rows.length, 4);
   for (const [, targets, hash] of rows) {

@@ -18,13 +18,13 @@ export const ROUTERS = {
     const app = express().use(service.middleware, express.json()).use("/work-twice", service.middleware);
     app.get("/health", (_, response) => response.json({}));
     for (const [path, route] of Object.entries(routes)) app.post(path, async (request, response) => response.json(await route(request.body, request)));
-    app.use((error, _request, response, _next) => response.status(error.status).json({}));
+    app.use((error, _request, response, _next) => response.status(error.status).json({ error: error.message }));
     return listen(createServer(app), port);
   },
 
   async fastify(service, routes, port) {
     const app = (await import("fastify")).default().addHook("onRequest", service.fastifyHook);
-    app.get("/health", async () => ({}));
+    app.get("/health", async () => ({})).setErrorHandler((error, _, reply) => reply.status(error.status ?? 500).send({ error: error.message }));
     for (const [path, route] of Object.entries(routes))
       app.post(path, { onRequest: path === "/work-twice" ? [service.fastifyHook] : [] }, (request) => route(request.body, request));
     await app.listen({ host: HOST, port });
@@ -33,7 +33,7 @@ export const ROUTERS = {
 
   async hono(service, routes, port) {
     const [{ Hono }, { getRequestListener }] = [await import("hono"), await import("@hono/node-server")];
-    const app = new Hono().get("/health", (c) => c.json({})).onError((error, c) => c.json({}, error.status));
+    const app = new Hono().get("/health", (c) => c.json({})).onError((error, c) => c.json({ error: error.message }, error.status));
     app.use("/work-twice", (c, next) => new Promise((resolve) => service.middleware(c.env.incoming, c.env.outgoing, () => resolve(next()))));
     for (const [path, route] of Object.entries(routes)) app.post(path, async (c) => c.json(await route(await c.req.json(), c)));
     const listener = getRequestListener(app.fetch);
@@ -52,7 +52,7 @@ export const ROUTERS = {
     add("health", [nest.Get("/health")], () => ({}));
     for (const [path, route] of Object.entries(routes)) {
       add(path, [nest.Post(path), nest.HttpCode(200)], (request) =>
-        route(request.body, request).catch((error) => Promise.reject(new nest.HttpException({}, error.status))));
+        route(request.body, request).catch((error) => Promise.reject(new nest.HttpException({ error: error.message }, error.status))));
     }
     class Shop {
       configure(consumer) {

@@ -1,11 +1,11 @@
 // The service of the conformance suite; ../README.md specifies it. By default it uses Express and pg for PostgreSQL, and
 // Fastify and mysql2 for MariaDB.
-import { getXid, Refused, RolledBack, Service } from "assent";
+import { CallFailed, getXid, Refused, RolledBack, Service, WaitTimedOut } from "assent";
 
 import { ADAPTER_NAMES, openAdapter } from "./adapters.js";
 import { ROUTERS } from "./routers.js";
 
-const { DATABASE_KIND, DATABASE_PORT, DATABASE_NAME, DATABASE_USER, PORT, RESOURCE, SERVICES, STACK = "" } = process.env;
+const { CHANGED_CODE, DATABASE_KIND, DATABASE_PORT, DATABASE_NAME, DATABASE_USER, PORT, RESOURCE, SERVICES, STACK = "" } = process.env;
 const login = { host: "127.0.0.1", port: Number(DATABASE_PORT), database: DATABASE_NAME, user: DATABASE_USER };
 const choose = (names, otherwise) => STACK.split(",").find((word) => names.includes(word)) ?? otherwise;
 
@@ -65,7 +65,46 @@ async function call({ url, actions, key, hook, await: isAwaited = true }) {
   if (hook) await request(hook);
 }
 
+const OPERATIONS = {
+  call(run, { name: written, actions = [], retryMs, timeoutMs }, id) {
+    const name = CHANGED_CODE === "1" && written === "first" ? "second" : written;
+    const work = async (tx) => {
+      await record(tx, { id }, `call:${name}`);
+      await runActions(actions, tx);
+      return `done:${name}`;
+    };
+    return run.call(name, work, { retryMs, timeoutMs });
+  },
+  wait: (run, { name, timeoutMs }) => run.wait(name, { timeoutMs }),
+  sleep: (run, { ms, untilMs }) => (untilMs === undefined ? run.sleep(ms) : run.sleepUntil(untilMs)).then(() => "slept"),
+  throw: () => Promise.reject(new Error("the process was told to throw")),
+};
+
+const script = service.declareProcess("script", {
+  version: 1,
+  signals: { paid: { undo: (tx, { id }, value) => record(tx, { id }, `refund:${value}`) }, approval: {} },
+  undo: (tx, { id }) => record(tx, { id }, "unstart"),
+  async run(run, input) {
+    const texts = [];
+    for (const operation of input.script) {
+      try {
+        texts.push(await OPERATIONS[operation.op](run, operation, input.id));
+      } catch (error) {
+        if (operation.swallow) texts.push("swallowed");
+        else if (operation.catch && error instanceof CallFailed) texts.push("failed");
+        else if (operation.catch && error instanceof WaitTimedOut) texts.push("timeout");
+        else throw error;
+      }
+    }
+    return texts;
+  },
+});
+
 const ACTIONS = {
+  "process-start": ({ xid, input }) => script.start(xid, input),
+  "process-signal": ({ xid, name, value, signalId }) => script.signal(xid, name, value, { signalId }),
+  "process-cancel": ({ xid }) => script.cancel(xid),
+  refuse: () => Promise.reject(new Refused("the action refuses")),
   book,
   hold,
   charge,
@@ -118,15 +157,22 @@ function handle({ headers, body }) {
   return service.handleStep(headers, body, { action: makeAction("action", () => "done"), compensate: makeCallback(() => "compensation") });
 }
 
+async function steerProcess(body) {
+  if (body.do !== "status") return void (await ACTIONS[`process-${body.do}`](body));
+  const { status, result, journal } = await script.readStatus(body.xid, body.waitMs);
+  return { status, result: result ?? null, position: journal.length };
+}
+
 const makeRoute = (route, status) => (body, request) =>
   route(body, request).then(
     (result) => result ?? {},
-    (error) => (console.error(error.message), Promise.reject(Object.assign(new Error("the route has failed"), { status }))),
+    (error) => (console.error(error.message), Promise.reject(Object.assign(new Error(error.message), { status }))),
   );
 const routes = {
   "/order": makeRoute(placeOrder, 500),
   "/work": makeRoute(work, 422),
   "/work-twice": makeRoute(work, 422),
+  "/process": makeRoute(steerProcess, 422),
   "/consume": makeRoute(consume, 500),
   "/handle": makeRoute(handle, 500),
 };

@@ -1,5 +1,5 @@
 // What the declarations must accept and refuse. ./test compiles this file.
-import type { Service } from "assent";
+import type { Service, Signal } from "assent";
 
 declare const service: Service<{ run(id: number): Promise<string> }>;
 
@@ -17,3 +17,22 @@ service.declareStep("pay", {
   // @ts-expect-error: the result is not kept
   compensate: (tx, { result }) => tx.run(result),
 });
+
+const trip = service.declareProcess("trip", {
+  signals: { paid: { undo: (tx, { seat }: { seat: number }, cents: number) => tx.run(seat + cents) }, approval: {} as Signal<boolean> },
+  undo: (tx, { seat }) => tx.run(seat),
+  async run(run, input: { seat: number }) {
+    const cents: number = await run.wait("paid");
+    // @ts-expect-error: the signal is not declared
+    await run.wait("unheard");
+    // @ts-expect-error: the journal makes null of undefined
+    const lost: string | undefined = await run.call("find", async () => ["a"].at(cents));
+    return (await run.wait("approval")) ? run.call("book", (tx) => tx.run(input.seat)) : (lost ?? "");
+  },
+});
+export const ticket: string | undefined = (await trip.readStatus("trip-1")).result;
+await trip.signal("trip-1", "paid", 250);
+// @ts-expect-error: the value is a number
+await trip.signal("trip-1", "paid", "250");
+// @ts-expect-error: the input lacks its seat
+await trip.start("trip-1", {});

@@ -1,0 +1,79 @@
+import type { Cluster, Fields } from "./client.js";
+import { describe, hasCode } from "./errors.js";
+import type { RowKey } from "./local.js";
+import { copyJson } from "./step.js";
+import { shortenFailure } from "./transaction.js";
+
+const MAX_VALUE_BYTES = 64 * 1024;
+/** `copyJson()` measures a value within this. */
+const WRAPPER = '{"value":}';
+
+/** A position of a process. A sleep has an empty name. */
+export interface JournalEntry {
+  kind: "call" | "wait" | "sleep";
+  name: string;
+  outcome: "result" | "failure" | "signal" | "timeout";
+  value?: unknown;
+  message?: string;
+  refused?: boolean;
+  /** The Unix time of the outcome. */
+  atMs: number;
+}
+
+/** A run does not learn the time of the calls that it makes. */
+export type Entry = Omit<JournalEntry, "atMs"> & { atMs?: number };
+
+/** What the journal makes of a value. */
+export type Recorded<T> = T extends void ? null : T;
+
+/** Returns an input, a result or a signal's value as a replay will get it. */
+export function copyValue<T>(value: T, what: string): Recorded<T> {
+  return copyJson(value ?? null, what, MAX_VALUE_BYTES + WRAPPER.length) as Recorded<T>;
+}
+
+export function describeFailure(error: unknown): string {
+  return shortenFailure(describe(error)) || "an error without a message";
+}
+
+/** The journal of a process, as one run knows and extends it. */
+export class Journal {
+  /** A call that has committed. The next request reports it. */
+  #committed: (RowKey & { result: unknown }) | undefined;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly process: { xid: string; incarnation: string },
+    readonly entries: Entry[],
+  ) {}
+
+  get hasUnreportedCall(): boolean {
+    return this.#committed !== undefined;
+  }
+
+  noteCommit(name: string, key: RowKey, result: unknown): void {
+    this.#committed = { ...key, result: structuredClone(result) }; // the function may change its copy
+    this.entries.push({ kind: "call", name, outcome: "result", value: result });
+  }
+
+  async #send<T>(operation: Fields): Promise<T> {
+    const body = { ...this.process, position: this.entries.length, committed: this.#committed, ...operation };
+    const response = await this.cluster.request<T>("POST", "/process/advance", body, { purpose: "transaction" });
+    this.#committed = undefined;
+    return response;
+  }
+
+  /** Sends an operation for the next position. Returns nothing if the cluster refuses it, which stops the run. */
+  async advance<T = Fields>(operation: Fields): Promise<T | undefined> {
+    try {
+      return await this.#send<T>(operation).catch(async (error: unknown) => {
+        if (!hasCode(error, "LIMIT", "INVALID")) throw error;
+        const message = describeFailure(error);
+        await this.#send(hasCode(error, "LIMIT") ? { end: { failure: message } } : { stop: { message } });
+        return undefined;
+      });
+    } catch (error) {
+      if (hasCode(error, "CONFLICT", "TXN_DECIDED", "TXN_NOT_FOUND")) return undefined; // another run, or a cancellation
+      throw error;
+    }
+  }
+}

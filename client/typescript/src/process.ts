@@ -1,0 +1,197 @@
+// The declaration of a process, and what starts, signals, cancels and reads one.
+import type { Fields } from "./client.js";
+import { type Core, isDeclarable, NEEDS_URL, PROCESS_NAME } from "./core.js";
+import { copyValue, describeFailure, Journal, type JournalEntry, type Recorded } from "./journal.js";
+import type { RowKey } from "./local.js";
+import { isName, type Outbox } from "./outbox.js";
+import { Replay, type Run } from "./run.js";
+import { runCallback } from "./step.js";
+
+const MAX_ID_BYTES = 120;
+const NEEDS_COLUMN = "a process stores results in assent_branch: run alter table assent_branch add column result text";
+
+/** Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`. */
+export interface Signal<V, Tx = unknown, Input = unknown> {
+  /** Undoes the signal, once, if the process is undone or does not use it. */
+  undo?: (tx: Tx, input: Input, value: V) => Promise<unknown>;
+}
+
+export interface ProcessOptions<Tx, Input, Result, Signals> {
+  /** Is stored with each start, so that changed code can branch on `run.version`. By default it is 0. */
+  version?: number;
+  signals?: { [Name in keyof Signals]: Signal<Signals[Name], Tx, Input> };
+  /** Undoes what the starting transaction has committed, once, after all else is undone. */
+  undo?: (tx: Tx, input: Input) => Promise<unknown>;
+  /** Is replayed after each wait. It may depend only on its input and on `run`, and have effects only within calls. */
+  run: (run: Run<Tx, NoInfer<Signals>>, input: Input) => Promise<Result>;
+}
+
+export interface ProcessState<Result> {
+  xid: string;
+  name: string;
+  version: number;
+  /** `ACTIVE` until the process is decided, and in the end `COMMITTED` or `ROLLED_BACK`. */
+  status: string;
+  /** If the process has one, its `status` cannot be taken at face value. */
+  outcome?: string;
+  /** What the function has returned. */
+  result?: Recorded<Result>;
+  /** Of a rollback. */
+  reason?: string;
+  /** Why the process did not go on at its last attempt. */
+  error?: string;
+  journal: JournalEntry[];
+  /** The open position. */
+  current?: { kind: JournalEntry["kind"]; name: string; untilMs?: number };
+  signals: Fields[];
+}
+
+export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "FLAGGED";
+
+/**
+ * Given a `tx`, or within a transaction of the library or `withOutbox()`, `start()`, `signal()` and `cancel()` write an
+ * outbox row and return undefined. They then take effect if and only if that transaction commits.
+ */
+export interface Process<Tx, Input, Result, Signals> {
+  /** Returns false if a process of this name already has that id, of up to 120 bytes. Nothing changes then. */
+  start(id: string, input: Input, options?: { tx?: Tx; businessKey?: string }): Promise<boolean | undefined>;
+  /** Signals with the same name and `signalId` count once. */
+  signal<Name extends keyof Signals & string>(
+    id: string,
+    name: Name,
+    value: Signals[Name],
+    options?: { tx?: Tx; signalId?: string },
+  ): Promise<SignalFate | undefined>;
+  /** Undoes the process. A direct request fails with `TXN_DECIDED` if the function has returned. */
+  cancel(id: string, options?: { tx?: Tx; reason?: string }): Promise<void>;
+  /** Returns the progress and the result, and waits up to `waitMs` for the end. An unknown id has `TXN_NOT_FOUND`. */
+  readStatus(id: string, waitMs?: number): Promise<ProcessState<Result>>;
+}
+
+/** What a run and an undo both get. */
+interface Start {
+  name: string;
+  version?: number;
+  input?: unknown;
+}
+
+export type RunBody = Start & { startedMs: number; journal: JournalEntry[] };
+export type UndoBody = Start & { signal?: string; value?: unknown };
+
+function checkText(text: string | undefined, what: string): void {
+  if (text !== undefined && !(typeof text === "string" && isName(text)))
+    throw new RangeError(`${what} needs 1 to 128 bytes without control characters`);
+}
+
+export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fields> {
+  readonly #signals: Map<string, Signal<unknown, Tx>>;
+
+  constructor(
+    private readonly core: Core<Tx>,
+    private readonly outbox: Outbox<Tx>,
+    private readonly name: string,
+    readonly options: ProcessOptions<Tx, unknown, unknown, Fields>,
+  ) {
+    this.#signals = new Map(Object.entries(options.signals ?? {}));
+    if (core.processes.has(name)) throw new TypeError(`the name ${name} of a process is taken`);
+    for (const one of [name, ...this.#signals.keys()]) {
+      if (!isDeclarable(one))
+        throw new TypeError(`the name ${one} of a process or signal has more than letters, digits and ._-`);
+    }
+    const { version = 0 } = options;
+    if (!Number.isSafeInteger(version) || version < 0)
+      throw new RangeError(`the version of the process ${name} must be an integer of at least 0`);
+    core.processes.set(name, this);
+  }
+
+  findSignal(name: string): Signal<unknown, Tx> {
+    const signal = this.#signals.get(name);
+    if (!signal) throw new TypeError(`the process ${this.name} declares no signal ${name}`);
+    return signal;
+  }
+
+  /** Writes a row if there is a transaction, and otherwise sends the request and returns its response. */
+  async #submit(verb: string, id: string, tx: Tx | undefined, describeBody: () => Fields): Promise<Fields | undefined> {
+    const buildBody = (): Fields => {
+      if (typeof id !== "string" || !isName(id) || Buffer.byteLength(id) > MAX_ID_BYTES)
+        throw new RangeError(`the id of a process needs 1 to ${MAX_ID_BYTES} bytes without control characters`);
+      return { xid: id, ...describeBody() };
+    };
+    const within = tx ?? this.outbox.findPresentTransaction();
+    if (within === undefined) return this.core.track(this.core.client.request("POST", `/process/${verb}`, buildBody()));
+    await this.outbox.send(within, `process:${verb}`, buildBody, { key: `process:${id}`, independent: true });
+    return undefined;
+  }
+
+  async start(
+    id: string,
+    input: unknown,
+    options: { tx?: Tx; businessKey?: string } = {},
+  ): Promise<boolean | undefined> {
+    const { core, name } = this;
+    const response = await this.#submit("start", id, options.tx, () => {
+      if (!core.hasCallbacks) throw new TypeError(NEEDS_URL);
+      checkText(options.businessKey, "a business key");
+      return {
+        name,
+        version: this.options.version,
+        ...core.describeCallback(PROCESS_NAME, id),
+        input: copyValue(input, `the input of the process ${name}`),
+        hasUndo: this.options.undo !== undefined,
+        signals: [...this.#signals].map(([signal, { undo }]) => ({ name: signal, hasUndo: undo !== undefined })),
+        businessKey: options.businessKey,
+        owner: core.client.settings.application || undefined,
+      };
+    });
+    return response?.created as boolean | undefined;
+  }
+
+  async signal(
+    id: string,
+    name: string,
+    value: unknown,
+    { tx, signalId }: { tx?: Tx; signalId?: string } = {},
+  ): Promise<SignalFate | undefined> {
+    const response = await this.#submit("signal", id, tx, () => {
+      const hasUndo = this.findSignal(name).undo !== undefined;
+      checkText(signalId, "the id of a signal");
+      return { name, value: copyValue(value, `the value of the signal ${name}`), id: signalId, hasUndo };
+    });
+    return response?.fate as SignalFate | undefined;
+  }
+
+  async cancel(id: string, { tx, reason }: { tx?: Tx; reason?: string } = {}): Promise<void> {
+    await this.#submit("cancel", id, tx, () => ({
+      reason: describeFailure(reason || "the application has cancelled the process"),
+    }));
+  }
+
+  async readStatus(id: string, waitMs = 0): Promise<ProcessState<unknown>> {
+    const path = `/process/${encodeURIComponent(id)}`;
+    const state = await this.core.client.request<ProcessState<unknown>>("GET", path, undefined, { waitMs });
+    if (state.name !== this.name) throw new TypeError(`${id} is a process ${state.name}, not ${this.name}`);
+    return state;
+  }
+}
+
+/** Serves the callback that lets a process go on. */
+export async function runProcess<Tx>(core: Core<Tx>, xid: string, incarnation: string, body: RunBody): Promise<void> {
+  const journal = new Journal(core.client, { xid, incarnation }, body.journal);
+  const declaration = core.processes.get(body.name);
+  await core.table.locate();
+  if (declaration && (await core.table.canKeepResults()))
+    return new Replay(core, declaration, journal, xid, body.version ?? 0, body.startedMs).execute(body.input ?? null);
+  const message = declaration ? NEEDS_COLUMN : `this service declares no process ${body.name}`;
+  await journal.advance({ stop: { message } });
+}
+
+/** Serves the callback that undoes a start or a signal. */
+export async function undoProcess<Tx>(core: Core<Tx>, key: RowKey, body: UndoBody): Promise<void> {
+  const { name, signal, input = null, value = null } = body;
+  const declaration = core.processes.get(name);
+  const undo = signal ? declaration?.findSignal(signal).undo : declaration?.options.undo;
+  if (!undo) throw new Error(`this service declares no undo for the ${signal ?? "start"} of the process ${name}`);
+  const compensate = (tx: Tx): Promise<unknown> => undo(tx, input, value);
+  const here = await core.prepareCallbacks();
+  await runCallback(core, { compensate, alwaysCompensate: true }, "cancel", key, { ...here, argument: input });
+}
