@@ -9,6 +9,9 @@ from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
 from ._outbox.outbox import AsyncOutbox, Outbox
 from ._participants.guard import AsyncGuard, Guard
 from ._participants.step_messages import StepCall
+from ._processes.declaration import Signal
+from ._processes.process import AsyncProcess, Process, ProcessState, process
+from ._processes.run import AsyncRun, CallFailed, Run, SignalTimeout
 from ._protocol.state import State
 from ._steps.steps import Steps, get_step_id
 from ._transactions.client import AsyncClient, Branch, Client, Step, VectorStamp
@@ -24,16 +27,24 @@ __all__ = [
     "AsyncClient",
     "AsyncGuard",
     "AsyncOutbox",
+    "AsyncProcess",
+    "AsyncRun",
     "AsyncTransaction",
     "Branch",
     "Call",
+    "CallFailed",
     "Client",
     "Error",
     "Guard",
     "Outbox",
     "OutcomeUnknown",
+    "Process",
+    "ProcessState",
     "Refused",
     "Request",
+    "Run",
+    "Signal",
+    "SignalTimeout",
     "State",
     "Step",
     "StepCall",
@@ -42,4 +53,5 @@ __all__ = [
     "VectorStamp",
     "get_step_id",
     "outside",
+    "process",
 ]

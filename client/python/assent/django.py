@@ -17,7 +17,7 @@ from django.http import HttpRequest, HttpResponse
 from django.views.decorators.csrf import csrf_exempt
 from django.views.generic.edit import BaseDeleteView, FormMixin
 
-from . import Client, Refused, Request, Transaction
+from . import Client, Outbox, Refused, Request, Signal, Transaction
 from ._base.blocking import run
 from ._base.call import read_asgi_target, read_wsgi_target
 from ._base.handler import Handler, wrap_view
@@ -29,13 +29,15 @@ from ._databases.hook_threads import watch_shutdown
 from ._integrations.django.hooks import replace_method
 from ._integrations.django.steps import DjangoAlias
 from ._integrations.django.steps import get_steps as _get_steps
+from ._processes.declaration import ProcessDeclaration
+from ._processes.process import Decorator, declare_process
 from ._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, record_exception
 from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from ._services.votes import VOTE_HEADERS
 from ._steps.declaration import CALLER, PROBE, Options
 from ._steps.steps import PATH
 
-__all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
+__all__ = ["JoinMiddleware", "participant", "process", "read_request", "saga_step", "tcc_step"]
 
 SUCCESS = "_assent_success"  # an attribute of a response
 
@@ -157,14 +159,18 @@ def _list_step_modules() -> Sequence[str]:
     return modules
 
 
-def _declare[F: Callable[..., Any]](
-    function: F, callbacks: Mapping[str, Callable[..., Any]], using: object, options: Options
-) -> F:
+def _check_declaration(function: object, using: object) -> None:
     module = getattr(function, "__module__", None)
     if module not in _list_step_modules():
         raise ImproperlyConfigured(f"add {module!r} to ASSENT_STEPS, so that every instance can compensate its steps")
     if not callable(using) and using not in connections:
         raise ImproperlyConfigured(f"the step's database {using!r} is not in DATABASES")
+
+
+def _declare[F: Callable[..., Any]](
+    function: F, callbacks: Mapping[str, Callable[..., Any]], using: object, options: Options
+) -> F:
+    _check_declaration(function, using)
     return cast(F, _get_steps()._declare(function, callbacks, options, DjangoAlias(using)))
 
 
@@ -201,6 +207,29 @@ def tcc_step[F: Callable[..., Any]](
     """As `saga_step()`, but `confirm` is called if the transaction commits."""
     options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
     return lambda function: _declare(function, {"confirm": confirm, "cancel": cancel}, using, options)
+
+
+def process(
+    sender: Outbox | Client,
+    /,
+    *,
+    signals: Sequence[Signal[Any]] = (),
+    undo: Callable[..., Any] | None = None,
+    using: str | Callable[[], str] = "default",
+    name: str | None = None,
+    version: int = 0,
+) -> Decorator:
+    """Declare a function as a process, whose calls and undos are transactions of the database `using`.
+
+    The other arguments are those of `assent.process()`.  Neither a called function nor an undo gets a session.
+    """
+
+    def declare(function: Callable[..., Any]) -> Any:
+        _check_declaration(function, using)
+        declaration = ProcessDeclaration(function, DjangoAlias(using), name, version, signals, undo)
+        return declare_process(_get_steps(), sender, declaration)
+
+    return declare
 
 
 def _read_setting[T](name: str, default: object, parse: Callable[[Any], T]) -> T:

@@ -5,6 +5,7 @@ import logging
 from os import environ
 
 import httpx
+import operations
 from django.conf import settings
 from django.core.asgi import get_asgi_application
 from django.db import connection, transaction
@@ -79,6 +80,10 @@ def run_action(action):
             http.get(action["url"]).raise_for_status()
         case "sql":
             connection.cursor().execute(action["sql"])
+        case "process-start" | "process-signal" | "process-cancel":
+            operations.send_command(script, action)
+        case "refuse":
+            raise assent.Refused("the action refuses")
         case _:
             raise RuntimeError("the action fails")
 
@@ -90,6 +95,41 @@ def run_actions(actions):
         except Exception:
             if not action.get("catch"):
                 raise
+
+
+def run_call(name, id, actions):
+    record({"id": id}, f"call:{name}")
+    run_actions(actions)
+    return f"done:{name}"
+
+
+def first(id: str, actions: list) -> str:
+    return run_call("first", id, actions)
+
+
+def second(id: str, actions: list) -> str:
+    return run_call("second", id, actions)
+
+
+if operations.HAS_PROCESSES:
+    SIGNALS = {"paid": assent.Signal("paid", str, undo=lambda id, value: record({"id": id}, f"refund:{value}")),
+               "approval": assent.Signal("approval", str)}
+
+    @assent.django.process(outbox, signals=list(SIGNALS.values()), undo=lambda id: record({"id": id}, "unstart"), version=1)
+    def script(run, id: str, script: list[dict]) -> list[str]:
+        texts = list[str]()
+        for operation in script:
+            with operations.collect_failure(operation, texts):
+                text = operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
+                texts.append("slept" if text is None else text)
+        return texts
+
+
+def command_process(request):
+    try:
+        return JsonResponse(operations.describe_result(operations.send_command(script, json.loads(request.body))))
+    except (assent.Error, assent.OutcomeUnknown) as error:
+        return JsonResponse({"error": str(error)}, status=422)
 
 
 def place_order(request):
@@ -147,6 +187,6 @@ def handle(request):
 
 
 urlpatterns = [path("health", lambda request: JsonResponse({})), path("order", place_order), path("work", work),
-               path("consume", consume), path("handle", handle), path("receive", receive),
+               path("consume", consume), path("handle", handle), path("receive", receive), path("process", command_process),
                path("work-twice", lambda request: assent.django.JoinMiddleware(work)(request))]
 app = get_asgi_application()

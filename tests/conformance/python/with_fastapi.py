@@ -7,6 +7,7 @@ from os import environ
 
 import fastapi
 import httpx
+import operations
 from sqlalchemy import text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from starlette.routing import Route
@@ -105,6 +106,10 @@ async def run_action(action, session):
             (await http.get(action["url"])).raise_for_status()
         case "sql":
             await session.execute(text(action["sql"]))
+        case "process-start" | "process-signal" | "process-cancel":
+            await operations.send_command(script, action)
+        case "refuse":
+            raise assent.Refused("the action refuses")
         case _:
             raise RuntimeError("the action fails")
 
@@ -116,6 +121,49 @@ async def run_actions(actions, session=None):
         except Exception:
             if not action.get("catch"):
                 raise
+
+
+async def run_call(session, name, id, actions):
+    await record(session, {"id": id}, f"call:{name}")
+    await run_actions(actions, session)
+    return f"done:{name}"
+
+
+async def first(session, id: str, actions: list) -> str:
+    return await run_call(session, "first", id, actions)
+
+
+async def second(session, id: str, actions: list) -> str:
+    return await run_call(session, "second", id, actions)
+
+
+async def undo_payment(session, id: str, value: str):
+    await record(session, {"id": id}, f"refund:{value}")
+
+
+async def undo_start(session, id: str):
+    await record(session, {"id": id}, "unstart")
+
+
+if operations.HAS_PROCESSES:
+    SIGNALS = {"paid": assent.Signal("paid", str, undo=undo_payment), "approval": assent.Signal("approval", str)}
+
+    @assent.process(steps, outbox, signals=list(SIGNALS.values()), undo=undo_start, version=1)
+    async def script(run, id: str, script: list[dict]) -> list[str]:
+        texts = list[str]()
+        for operation in script:
+            with operations.collect_failure(operation, texts):
+                text = await operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
+                texts.append("slept" if text is None else text)
+        return texts
+
+
+@app.post("/process")
+async def command_process(body: dict):
+    try:
+        return operations.describe_result(await operations.send_command(script, body))
+    except (assent.Error, assent.OutcomeUnknown) as error:
+        return fastapi.responses.JSONResponse({"error": str(error)}, 422)
 
 
 @app.get("/health")

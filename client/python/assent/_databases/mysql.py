@@ -43,7 +43,9 @@ class MySql(Database):
     UPSERT = (
         "insert into {table} (xid, branch, state, token) values (?, ?, ?, ?) on duplicate key update calls = calls + 1"
     )
-    UPSERT_IF = UPSERT.replace("values (?, ?, ?, ?)", "select ?, ?, {state}, 0 from dual where {condition}")
+    UPSERT_IF = UPSERT.replace(
+        ") values (?, ?, ?, ?)", "{column}) select ?, ?, {state}, 0{mark} from dual where {condition}"
+    )
     PLACE = "coalesce(hex(database()), '')"
     COUNTS_ROWS = True
     NO_SNAPSHOT = " lock in share mode"

@@ -47,7 +47,7 @@ class PostgreSql(Database):
         "then pg_catalog.set_config('synchronous_commit', 'on', true) end"
     )
     UPSERT = Database.UPSERT + DURABLE
-    UPSERT_IF = UPSERT.replace("values (?, ?, ?, ?)", "select ?, ?, {state}, 0 where {condition}")
+    UPSERT_IF = UPSERT.replace(") values (?, ?, ?, ?)", "{column}) select ?, ?, {state}, 0{mark} where {condition}")
     PLACE = "cast(pg_catalog.to_regclass('{table}') as oid)"
     NOW = "now()"
     TOKEN_AGO = "now() - token * interval '1 second'"

@@ -146,6 +146,11 @@ async def lock_confirms(database: Database, table: str, xid: str) -> None:
         await database.execute(database.UPSERT.format(table=table), xid, "!confirms", CONFIRMED, 0)
 
 
+def describe_missing_result(database: Database, table: str) -> Error:
+    remedy = f"alter table {table} add column result {database.TEXT}"
+    return Error("INVALID", f"the guard's table cannot store the result of a step: run {remedy}")
+
+
 class Row(NamedTuple):
     state: int
     token: int
@@ -267,8 +272,7 @@ class Rows:
         except Exception as error:
             if read_error_code(error) not in MISSING_COLUMN:
                 raise
-            remedy = f"alter table {self._table} add column result {self._database.TEXT}"
-            raise Error("INVALID", f"the guard's table cannot store the result of a step: run {remedy}") from error
+            raise describe_missing_result(self._database, self._table) from error
 
     async def read_result(self, decode: Callable[[Any], Any] = _json.decode) -> Any:
         """In a table without that column, the name refers to the outer query."""
@@ -321,11 +325,14 @@ class Rows:
             return None
         return Call(xid=call.xid, branch=(UNDO + call.branch)[:BRANCH_CHARACTERS_MAX], op=call.op)
 
-    async def write_evidence(self) -> bool:
+    async def write_evidence(self, result: str | None = None) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""
         call = self._call
         key = make_scoped_key(call) if call.incarnation or call.namespace else call.xid
-        return await self._insert_or_lock(key, Row(TRIED, 0)) is None
+        is_new = await self._insert_or_lock(key, Row(TRIED, 0), result) is None
+        if is_new and result is not None and not self._condition:
+            await self.write_result(result)
+        return is_new
 
     async def _lock_branch(self) -> Row | None:
         """Return the branch's state and largest token before this call."""
@@ -376,11 +383,13 @@ class Rows:
         found = await self._select(self._call.xid)
         return Row(*found[:2]) if found else None
 
-    async def _insert_or_lock(self, key: str, row: Row) -> Row | None:
-        """Return the row if it existed."""
+    async def _insert_or_lock(self, key: str, row: Row, result: str | None = None) -> Row | None:
+        """Return the row if it existed.  Only the statement with a condition stores `result`."""
         if self._condition:
-            sql = self._database.UPSERT_IF.format(table=self._table, state=row.state, condition=self._condition)
-            found = await self._database.execute(sql, key, self._call.branch)
+            column, mark, values = ("", "", ()) if result is None else (", result", ", ?", (result,))
+            parts = {"state": row.state, "condition": self._condition, "column": column, "mark": mark}
+            sql = self._database.UPSERT_IF.format(table=self._table, **parts)
+            found = await self._database.execute(sql, key, self._call.branch, *values)
             if found is None and self._database.row_count == 0:
                 raise OtherTable
         else:

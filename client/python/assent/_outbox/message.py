@@ -90,6 +90,7 @@ class Message:
     xid: str | None = None  # None: it is drawn
     saga: dict[str, Any] | None = None  # the fields of its submission, in place of `value`
     signer: Callable[[str], str] | None = None  # derives the `signingKey` from the xid
+    refusal: str = ""  # if it cannot wait for a global transaction, the error within one
 
     def complete(self, xid: str) -> tuple[str | bytes | None, dict[str, Any]]:
         """Return the value and the fields of its row."""

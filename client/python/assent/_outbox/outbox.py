@@ -82,17 +82,17 @@ async def check_transaction(sender: Sender) -> None:
             raise ValueError(NO_TRANSACTION)
 
 
-def delay_commit[**P](method: Callable[P, Coroutine[Any, Any, str]]) -> Callable[P, Coroutine[Any, Any, str]]:
+def delay_commit[**P, T](method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, Coroutine[Any, Any, T]]:
     """A block with `decided_by` cannot commit until the call has ended, also if nothing awaits it."""
 
     @inspect.markcoroutinefunction
     @functools.wraps(method)
-    def call(*args: P.args, **options: P.kwargs) -> Coroutine[Any, Any, str]:
+    def call(*args: P.args, **options: P.kwargs) -> Coroutine[Any, Any, T]:
         scope = current.get()
         if scope is None or (tx := scope.tx) is None or scope.decider is None or scope.failure or not tx._is_open:
             return method(*args, **options)
 
-        async def run_expected() -> str:
+        async def run_expected() -> T:
             try:
                 return await method(*args, **options)
             finally:
@@ -227,6 +227,8 @@ class BaseOutbox[C: BaseClient]:
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
+            if message.refusal and local.parent is not None and local.parent.op == "try":
+                raise Error("INVALID", message.refusal)
         parent = None if is_independent else self._find_parent(sender.database)
         if local is not None and local.rows is not None and not is_independent:
             if parent is not None and parent.op == "try":  # the message of an action may leave at once

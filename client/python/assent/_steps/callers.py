@@ -9,7 +9,7 @@ from .._base.json import Encoded
 from .._base.scope import StepScope, enter_scope
 from .._databases.database import ENDED, Database, read_error_code, suppress_codes
 from .._databases.mysql import ER_UNUSABLE
-from .._databases.rows import OtherTable, Rows, check_table, is_missing_table, read_identity
+from .._databases.rows import OtherTable, Rows, check_table, describe_missing_result, is_missing_table, read_identity
 from .._databases.sqlite import Sqlite
 from .._errors import Error
 from .._participants.guarded_block import ABORTED, create_missing_table, run_alone
@@ -17,7 +17,7 @@ from .._protocol.transport import Transport
 from .._transactions.root import Query
 from .declaration import CALLER
 from .locations import Location, Locations, create_location, explain_denial, read_location, write_location
-from .steps import Steps, derive_key
+from .steps import HAS_RESULT, Steps, derive_key
 from .values import Mismatch, store
 
 Hook = Callable[[], Coroutine[Any, Any, None]]
@@ -47,11 +47,12 @@ class Caller:
     is_enclosed: bool  # a transaction of the application commits later
     reports_end = True  # `call_at_end()` covers each way in which the enclosing transaction can end
     is_in_test = False  # its steps share the connection
+    result: str | None = None  # the text that its row stores, in a call of a process
     _identity: str | None = None  # of the database of steps, if it has been read
     _announced: tuple[object, dict[str, Any]] | None = None  # the key of its location, and the payload
 
     def __init__(self, steps: Steps, handle: object) -> None:
-        self.steps = steps
+        self.steps, self.handle = steps, handle
         self.payload: dict[str, Any] = {"database": steps._get_database().read_name(handle)}  # of the query
         self.branch = f"caller-{secrets.token_hex(8)}"
 
@@ -129,6 +130,22 @@ class Caller:
         self._announced = key, dict(self.payload)
         return query
 
+    async def prepare_call(self, cluster: str, transport: Transport) -> Query:
+        """Return the query of a process's call, which the cluster needs before the work."""
+        key, known = self._choose_database(cluster), self.steps._locations
+        self._call, self.payload[HAS_RESULT] = Call(xid="", branch=self.branch, op="try"), True
+        if not self.database.KINDS:  # another connection might not get the lock
+            identity = known.predict_identity(key)
+        else:
+            location = known.find(key) or await self._locate_aside(cluster, transport)
+            if location is not None and not location.has_result_column:
+                raise describe_missing_result(self.database, self.steps._table)
+            identity = "" if location is None else location.identity
+        if identity:
+            self.payload["identity"] = identity
+            self._announced = key, dict(self.payload)
+        return self.describe_query()
+
     def has_database(self, name: str | None) -> bool:
         """`name` is that of a step's database, which may be followed by its tenant."""
         return f"{name} ".startswith(f"{self.payload['database']} ")
@@ -155,7 +172,7 @@ class Caller:
                 raise
             raise Error("CONFLICT", f"{ENDED}; {ABORTED}") from error
 
-    async def _locate_aside(self, cluster: str, transport: Transport) -> None:
+    async def _locate_aside(self, cluster: str, transport: Transport) -> Location | None:
         """On a connection for steps.  In the caller's transaction, a read could cause a serialization failure."""
         steps, source, has_table = self.steps, self.steps._get_database(), True
 
@@ -184,9 +201,10 @@ class Caller:
         elif location is not None:
             steps._note_location(location, source, self.payload, transport)
         self._identity = location and location.identity
+        return location
 
     async def _insert_row(self, condition: str = "") -> None:
-        if not await Rows(self.database, self.steps._table, self._call, condition).write_evidence():
+        if not await Rows(self.database, self.steps._table, self._call, condition).write_evidence(self.result):
             raise Error("TXN_DECIDED", f"the cluster has rolled back {self._call.xid}, for example at its timeout")
 
     async def _write_at_server(self, key: object, cluster: str, transport: Transport) -> str | None:
@@ -243,4 +261,4 @@ class Caller:
 
     async def query_row(self) -> bool:
         """As the cluster would, once the local transaction has ended."""
-        return await self.steps._query_caller(self._call, self.payload)
+        return await self.steps._query_caller(self._call, self.payload) is not None

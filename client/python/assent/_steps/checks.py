@@ -99,8 +99,8 @@ class TrialCaller(DecidedTransaction):
     def _check_settings(self) -> None:
         """It needs neither a URL nor a key."""
 
-    def _announce_query(self) -> None:
-        """No cluster would send it."""
+    async def _open(self) -> None:
+        """No cluster would send its query."""
 
     async def _ensure_begun(self) -> None:
         await self._trial._ensure_begun()

@@ -67,6 +67,21 @@ class StepDatabase:
     def restore_locale(self, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
         return decimal.localcontext(**payload[DECIMAL]) if DECIMAL in payload else contextlib.nullcontext()
 
+    def store_tenant(self) -> dict[str, Any]:
+        """The members of a process's context with which a framework chooses the database."""
+        return {}
+
+    def restore_tenant(self, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
+        return contextlib.nullcontext()
+
+    def find_transaction(self) -> object:
+        """The handle of the application's open transaction, if the framework keeps one for each thread."""
+        return None
+
+    def open_caller(self) -> contextlib.AbstractAsyncContextManager[Any]:
+        """Yields the handle for a call of a process, which uses the application's own pool as any caller does."""
+        return self.open_handle({})
+
     def list_suspended(self, handle: Any) -> list[Database]:
         """The connections of this thread whose local transactions wait for a step that has this handle."""
         return []

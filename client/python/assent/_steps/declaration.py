@@ -18,16 +18,19 @@ from .databases import StepDatabase
 
 CALLER = "assent-caller"  # in place of a step's name: the query of a transaction with `decided_by`
 PROBE = "assent-probe"  # likewise: the cluster asks which service has the URL
+PROCESS = "assent-process"  # likewise: a run of a process, or the undo of its start or of a signal
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
 MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
 RESULT, COMMITTED = "result", "committed"  # the parameters of a callback that are no arguments of the step
 EMPTY = inspect.Parameter.empty
+HANDLE = "the session or connection of the step"
 
 
 class Function:
     """A step's own function, or one of its callbacks."""
 
-    def __init__(self, function: Callable[..., Any], takes_handle: bool) -> None:
+    def __init__(self, function: Callable[..., Any], takes_handle: bool, handle: str = HANDLE) -> None:
+        """`handle` describes what the first parameter gets."""
         if isinstance(function, staticmethod | classmethod | property) or not callable(function):
             raise TypeError(f"a step and its callbacks must be functions, not {type(function).__name__}")
         self.call = function
@@ -46,17 +49,17 @@ class Function:
                 "declare a function, or the bound method of an object that every instance of the service creates"
             )
         if takes_handle:
-            self._check_handle(parameters.pop(0) if parameters else None)
+            self._check_handle(parameters.pop(0) if parameters else None, handle)
         for parameter in parameters:
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
                 raise TypeError(f"the parameter {parameter.name} of {self.name} must be one that is passed by name")
         self.signature = signature.replace(parameters=parameters)
-        self.parameters = self.signature.parameters
+        self.parameters: Mapping[str, inspect.Parameter] = self.signature.parameters
 
-    def _check_handle(self, first: inspect.Parameter | None) -> None:
+    def _check_handle(self, first: inspect.Parameter | None, handle: str) -> None:
         is_positional = first is not None and first.kind in (first.POSITIONAL_ONLY, first.POSITIONAL_OR_KEYWORD)
         if first is None or not is_positional or first.annotation in (*_values.PLAIN, "str", "int"):
-            raise TypeError(f"the first parameter of {self.name} must take the session or connection of the step")
+            raise TypeError(f"the first parameter of {self.name} must take {handle}")
         if first.default is not EMPTY or "Depends(" in str(first.annotation):
             raise TypeError(
                 f"the step supplies the first parameter of {self.name}, which can have neither a default nor "
@@ -233,11 +236,11 @@ def is_streamed(response: object) -> bool:
     return bool(kinds & {"StreamingResponse", "StreamingHttpResponse"}) and "FileResponse" not in kinds
 
 
-def check_name(name: object) -> str:
-    if name in (CALLER, PROBE):
+def check_name(name: object, owner: str = "step") -> str:
+    if name in (CALLER, PROBE, PROCESS):
         raise ValueError(f"the name {name} is reserved for the cluster's own calls: pass another name=")
     if not isinstance(name, str) or not NAME.fullmatch(name) or name in (".", ".."):
         raise ValueError(
-            f"{name!r} is not the name of a step: pass name= with 1 to 100 of A-Z, a-z, 0-9, '.', '_', '-'"
+            f"{name!r} is not the name of a {owner}: pass name= with 1 to 100 of A-Z, a-z, 0-9, '.', '_', '-'"
         )
     return name

@@ -167,9 +167,10 @@ class Maintenance:
         except Error as error:
             log.debug("no guard rows are pruned: %s", error)
             return
+        owners: list[Any] = [*steps._declarations.values(), *(one.declaration for one in steps._processes.values())]
         declared = {
             one.database.source: Target(one.database, {}, one.function.is_async)
-            for one in steps._declarations.values()
+            for one in owners
             if not steps._context  # or only a step knows its tenant
         }
         for target in *declared.values(), *list(self._targets.values()):

@@ -20,9 +20,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from typing import Any, Concatenate, NamedTuple, Protocol
 
 from .._base.blocking import BlockingContext, call_application, is_blocking
-from .._base.call import Call, Request, parse_call, read_headers, verify_signature
+from .._base.call import Call, Request, parse_call, parse_id, read_headers, verify_signature
 from .._base.integrations import install_integrations
-from .._base.json import Encoded
+from .._base.json import Encoded, encode_plain
 from .._base.keys import Key, read_keys
 from .._base.scope import Block, StepScope, check_inner_block, current, enter_scope, get_transaction
 from .._base.single_use import make_context
@@ -33,6 +33,7 @@ from .._databases.rows import OtherTable, Rows, is_missing_table, lock_confirms,
 from .._databases.savepoints import check_losses, record_call
 from .._errors import Error, Refused, add_note, log
 from .._participants.guarded_block import REFUSALS, GuardedBlock, mark_unfinished, run_alone, run_transaction
+from .._protocol.requests import post_undecided
 from .._protocol.transport import Transport
 from .._transactions.decided import simulation
 from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
@@ -40,14 +41,16 @@ from .._transactions.root import FailedStep
 from .._transactions.transaction import BaseTransaction
 from . import values as _values
 from .databases import StepDatabase
-from .declaration import CALLER, MARK, PROBE, RESULT, Declaration, Function, Options, check_name
+from .declaration import CALLER, MARK, PROBE, PROCESS, RESULT, Declaration, Function, Options, check_name
 from .locations import Location, Locations, MissingIdentity, create_location, explain_denial, read_location
 from .maintenance import Maintenance, Target
+lazy from .._processes.service import ProcessService
 
 PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
 ABSENT = b'{"step":"absent"}'
-IS_ASYNC = "isAsync"  # in a caller's payload
+ADVANCE = "process/advance"
+IS_ASYNC, HAS_RESULT = "isAsync", "hasResult"  # in a caller's payload
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
 FAILED_HOOK = "a hook of branch %r of %r has failed after the commit, so the branch is unfinished"
 RECORDS_ONLY = "recordsOnly"  # in a payload that version 0.5 has stored: the result has no value, and may be absent
@@ -218,6 +221,7 @@ class Steps:
             raise ValueError("two variables of the context have the same name")
         self._table = check_table_name(table)
         self._declarations: dict[str, Declaration] = {}  # by their present and former names
+        self._processes: dict[str, ProcessService] = {}
         self._settings: tuple[str, list[bytes]] | None = None
         self._is_serving = False
         self._locations, self._maintenance = Locations(), Maintenance(self)
@@ -276,11 +280,7 @@ class Steps:
             raise TypeError("former_names must be a list")
         name = getattr(original, "__name__", None) if chosen.name is None else chosen.name
         names = [check_name(one) for one in (name, *chosen.former_names)]
-        if self._is_serving:
-            raise RuntimeError(
-                f"the step {names[0]} is declared after the service has started, so a new instance could not "
-                "compensate it: import its module at the start"
-            )
+        self._check_start(f"the step {names[0]}")
         for taken in self._declarations.keys() & names:
             other = self._declarations[taken].function.name
             raise ValueError(f"the steps {other} and {function.name} both have the name {taken}: pass name=")
@@ -303,6 +303,18 @@ class Steps:
         )
         vars(step).update({MARK: declaration, "__signature__": function.signature})
         return step
+
+    def _check_start(self, declared: str) -> None:
+        if self._is_serving:
+            raise RuntimeError(
+                f"{declared} is declared after the service has started, so a new instance could not "
+                "compensate it: import its module at the start"
+            )
+
+    def _add_process(self, process: ProcessService) -> None:
+        self._check_start(f"the process {(name := process.declaration.name)}")
+        if self._processes.setdefault(name, process) is not process:
+            raise ValueError(f"two processes have the name {name}: pass name=")
 
     def _get_database(self, source: object = None) -> StepDatabase:
         source = self._database if source is None else source
@@ -329,6 +341,8 @@ class Steps:
         self._read_settings()
         for declaration in self._declarations.values():
             declaration.check_types()
+        for process in self._processes.values():
+            process.declaration.check_types()
         self._is_serving = True
         return self._key if key is None else key
 
@@ -478,6 +492,8 @@ class Steps:
                 add_note(error, f"the step {declaration.name} has failed {LATE}")
             if tx._failed_step is None and step_scope.step is not None and step_scope.step is not UNREGISTERED:
                 tx._failed_step = FailedStep.create(step_scope.step.branch, summarize_error(error))
+            if isinstance(error, Refused):
+                tx._refusals.append(error.status)
             tx._scope.fail(failure, error.status if isinstance(error, Refused | Error) else None)
             raise
         finally:
@@ -555,8 +571,8 @@ class Steps:
             raise Error("CONFLICT", REFUSALS[work.verdict])
         return rows.has_compensated()
 
-    async def _query_caller(self, call: Call, payload: Mapping[str, Any]) -> bool:
-        """Return whether the caller's row has committed.  If not, it is barred."""
+    async def _query_caller(self, call: Call, payload: Mapping[str, Any]) -> dict[str, Any] | None:
+        """If the caller's row has committed, return the further members of the response.  If not, it is barred."""
         source, query = self._get_database(), dataclasses.replace(make_plain(call), op="query")
         with self._restore_context(payload["context"]):
             async with source.open_handle(payload) as handle:
@@ -564,9 +580,10 @@ class Steps:
                     await create_location(handle, self._table, "", has_table=False)
                 async with run_alone(handle) as database:
                     await database.limit_lock_wait()
-                    if not (is_committed := await Rows(database, self._table, query).enter() == "COMMITTED"):
-                        await self._check_database(payload, source.read_name(handle), database)
-                return is_committed
+                    if await (rows := Rows(database, self._table, query)).enter() == "COMMITTED":
+                        return {"result": await rows.read_result(json.loads)} if payload.get(HAS_RESULT) else {}
+                    await self._check_database(payload, source.read_name(handle), database)
+                return None
 
     async def _check_database(self, payload: Mapping[str, Any], name: str | None, database: Database) -> None:
         """Without its guard row, a step has either not committed, or has done so elsewhere.  Schemas may share one."""
@@ -590,19 +607,26 @@ class Steps:
     def _is_for_mounted(self, prefix: str, name: str) -> bool:
         """Whether the path of a callback, which begins with `prefix`, fits another application of this process."""
         own = self._count_common_segments(prefix)
-        others = [one for one in list(all_steps) if name in (CALLER, PROBE, *one._declarations)] if prefix else ()
+        others = (
+            [one for one in list(all_steps) if name in (CALLER, PROBE, PROCESS, *one._declarations)] if prefix else ()
+        )
         return any(one._count_common_segments(prefix) > own for one in others)
 
     def _is_async(self, name: str, body: bytes) -> bool:
         with contextlib.suppress(ValueError, LookupError, TypeError, RecursionError):  # it is not verified yet
             if name == CALLER:
                 return bool(json.loads(body)[IS_ASYNC])
+            if name == PROCESS:
+                return self._processes[json.loads(body)["name"]].declaration.function.is_async
         return name not in self._declarations or self._declarations[name].function.is_async
 
     def _verify(self, name: str, request: Request) -> Call:
         url, keys = self._read_settings()
         # An operator may have corrected the URL to another of the step's names, which keeps the signing key.
         own, branch = self._declarations.get(name), read_headers(request).get("branch", "")
+        if name == PROCESS:
+            with contextlib.suppress(Refused):  # the signature then does not match
+                branch = parse_id(read_headers(request), "xid")
         names = [name] if own is None else [own.name, *own.options.former_names]
         derived = [derive_key(key, one, branch).encode() for key in keys for one in names]
         prefix = urllib.parse.unquote(urllib.parse.urlsplit(url).path)
@@ -617,6 +641,23 @@ class Steps:
             )
         return parse_call(request)
 
+    async def _serve_process(self, call: Call) -> Answer:
+        body = json.loads(call.body)
+        if (process := self._processes.get(body["name"])) is None:
+            message = f"this service has no process {body['name']}: import its module"
+            if call.op != "callback":
+                raise Error("NOT_FOUND", message)
+            fields = {"xid": call.xid, "incarnation": call.incarnation or None, "position": len(body["journal"])}
+            await post_undecided(self._maintenance._transport.adapt(), ADVANCE, stop={"message": message}, **fields)
+        elif call.op == "callback":
+            await process.run_function(call, body)
+        elif call.op == "compensate":
+            await process.run_undo(call, body)
+            return Answer(200, DONE, "undone")
+        else:
+            raise Error("INVALID", f"a process has no {call.op}")
+        return Answer(200, DONE)
+
     async def _respond(self, name: str, request: Request) -> Answer:
         """Serve a callback.  Call it without an event loop unless `_is_async()`."""
         if name == PROBE:
@@ -627,8 +668,11 @@ class Steps:
             return Answer(refusal.status, str(refusal).encode())
         try:
             if name == CALLER and call.op == "query":
-                is_committed = await self._query_caller(call, json.loads(call.body))
-                return Answer(200, DONE) if is_committed else Answer(409, ABSENT)
+                if (found := await self._query_caller(call, json.loads(call.body))) is None:
+                    return Answer(409, ABSENT)
+                return Answer(200, encode_plain({"step": "done", **found}).encode())
+            if name == PROCESS:
+                return await self._serve_process(call)
             if name not in self._declarations:
                 raise Error(
                     "NOT_FOUND", f"this service has no step {name}: import its module, or list it in former_names"

@@ -19,6 +19,7 @@ from .._base.blocking import is_blocking, is_in_event_loop, shield
 from .._base.integrations import find_integration
 from .._base.json import name_fields
 from .._base.scope import Block, Scope, current, enter_scope
+from .._base.single_use import make_context
 from .._databases.database import DISCONNECTIONS, ENDED, Database, read_error_code
 from .._databases.savepoints import check_losses
 from .._databases.sql_text import COMMIT, COMMITTING
@@ -78,8 +79,8 @@ class DecidedTransaction(DeferredTransaction):
     def _check_settings(self) -> None:
         self._caller.steps._read_settings()
 
-    def _announce_query(self) -> None:
-        """Call it before the work, whose steps and requests may run in other contexts."""
+    async def _open(self) -> None:
+        """Announce the query.  Call it before the work, whose steps and requests may run in other contexts."""
         if self._is_on_demand:
             self.root.query = self._caller.announce_query(self._transport.get_identity())
 
@@ -131,6 +132,9 @@ class DecidedTransaction(DeferredTransaction):
             return None
         await self._caller.prepare_table(table)
         return self._caller.database
+
+    def _get_decider(self) -> object:
+        return self._caller.handle if self._is_open else None
 
     def _list_databases(self) -> list[Database]:
         return [self._caller.database]
@@ -302,6 +306,30 @@ class BlockingDecided(DecidedTransaction, Transaction):
     pass
 
 
+@make_context
+async def run_caller(tx: DecidedTransaction) -> AsyncIterator[None]:
+    """A context for the application's work, from the local begin to the hooks."""
+    caller = tx._caller
+    with tx._scope.delay_response():
+        await caller.begin()
+        tx._scope.decider = caller.owner
+        try:
+            await caller.mark_transaction()
+            await tx._open()
+            try:
+                with tx._scope:
+                    with check_context(tx):
+                        yield
+                    await tx._flush()
+            finally:
+                tx._check_escape(is_flushed=False)
+            await tx._vote()
+        except BaseException as error:
+            await tx._roll_back(error, tx._wait)
+            raise
+        await tx._commit(tx._wait)
+
+
 @contextlib.asynccontextmanager
 async def run_decided(
     transport: Transport, wait: float, handle: object, fields: Mapping[str, Any]
@@ -318,22 +346,6 @@ async def run_decided(
     with enter_scope(Scope(scope)):  # its own statements are not those of check_steps()
         tx = kind(transport, fields, caller, wait)
         tx._check_settings()
-        with tx._scope.delay_response():
-            await caller.begin()
-            tx._scope.decider = caller.owner
-            try:
-                await caller.mark_transaction()
-                tx._announce_query()
-                try:
-                    with tx._scope:
-                        with check_context(tx):
-                            yield tx
-                        await tx._flush()
-                finally:
-                    tx._check_escape(is_flushed=False)
-                await tx._vote()
-            except BaseException as error:
-                await tx._roll_back(error, wait)
-                raise
-            await tx._commit(wait)
+        async with run_caller(tx):
+            yield tx
     check_outcome(tx)

@@ -130,6 +130,7 @@ class BaseTransaction:
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
         self._has_confirms = False  # a TCC step has run here, or in a service that it has called
         self._failed_step: FailedStep | None = None  # the first of the same
+        self._refusals: list[int] = []  # the statuses with which its steps and called services have refused
         self._needs_restoring = False  # an AT branch may have committed
         self._min_wait = 0.0  # after the commit
         self._has_nested = True  # until the cluster says otherwise
@@ -168,6 +169,10 @@ class BaseTransaction:
 
     async def _lend_database(self, handle: object, table: str) -> Database | None:
         """If `handle` has the local transaction that decides, return it, ready for a row in the guard's `table`."""
+        return None
+
+    def _get_decider(self) -> object:
+        """The session or alias whose commit decides it."""
         return None
 
     def _list_databases(self) -> list[Database]:

@@ -53,6 +53,24 @@ class DjangoAlias(StepDatabase):
                 stack.enter_context(translation.override(language))
             yield
 
+    def _choose_alias(self) -> str:
+        return str(self.source() if callable(self.source) else self.source)
+
+    def store_tenant(self) -> dict[str, Any]:
+        return {TENANT: wrapper.schema_name} if has_tenants(wrapper := connections[self._choose_alias()]) else {}
+
+    def restore_tenant(self, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
+        return enter_tenant(self._choose_alias(), payload)
+
+    def find_transaction(self) -> object:
+        wrapper = connections[self._choose_alias()]
+        if is_in_test(wrapper) and all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
+            return None
+        return wrapper.alias if wrapper.connection is not None and not wrapper.get_autocommit() else None
+
+    def open_caller(self) -> contextlib.AbstractAsyncContextManager[Any]:
+        return contextlib.nullcontext(self._choose_alias())
+
     def list_suspended(self, handle: Any) -> list[Database]:
         wrapper, suspended = connections[handle], []
         while (wrapper := getattr(wrapper, REPLACED, None)) is not None:
@@ -69,12 +87,19 @@ class DjangoAlias(StepDatabase):
 
     @contextlib.asynccontextmanager
     async def open_handle(self, payload: Mapping[str, Any]) -> AsyncIterator[Any]:
-        alias = payload.get(ALIAS) or (self.source() if callable(self.source) else self.source)
-        with suspend_transactions(alias), contextlib.ExitStack() as stack:
-            if TENANT in payload and has_tenants(wrapper := connections[alias]):  # a callback gets that of its step
-                stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
-                wrapper.set_schema(payload[TENANT])
+        alias = payload.get(ALIAS) or self._choose_alias()
+        with suspend_transactions(alias), enter_tenant(alias, payload):
             yield alias
+
+
+@contextlib.contextmanager
+def enter_tenant(alias: str, payload: Mapping[str, Any]) -> Iterator[None]:
+    """A callback gets the schema of its step or process."""
+    with contextlib.ExitStack() as stack:
+        if TENANT in payload and has_tenants(wrapper := connections[alias]):
+            stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
+            wrapper.set_schema(payload[TENANT])
+        yield
 
 
 @functools.cache

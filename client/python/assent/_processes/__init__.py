@@ -1,0 +1,1 @@
+"""Processes: functions that run transactions over days (docs/reference/processes.md)."""

@@ -1,0 +1,383 @@
+"""One run of a process's function: it replays the journal, and then adds to it until the process must wait.
+
+Each operation beyond the journal is one request, which also reports the commit of the call before it.  Whatever ends
+the run raises `Stop` through the function.  The cluster holds all state, so the next run starts from the beginning.
+"""
+
+import contextlib
+import datetime
+import functools
+import math
+import time
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple, NoReturn, cast, overload
+
+from .._base.blocking import call_application, identify_caller, run, shield
+from .._base.call import Call
+from .._base.integrations import find_integration
+from .._base.json import name_fields
+from .._errors import Error, OutcomeUnknown, Refused, log
+from .._protocol.requests import format_reason
+from .._protocol.transport import Transport
+from .._steps import values as _values
+from .._steps.declaration import MARK, Function, check_name
+from .._steps.steps import ADVANCE, Steps
+from .._transactions.decided import run_caller
+from .call import CallTransaction, describe_error
+from .declaration import ProcessDeclaration, Signal
+from .values import EPOCH, MILLISECOND, Duration, convert_duration, convert_time, restore_floats, store_value
+
+RUN_SECONDS = 3.0
+LIMITS = "LIMIT", "TOO_LARGE"
+OVERTAKEN = "CONFLICT", "TXN_DECIDED"  # by another run or a cancellation
+NO_SESSION = "a call needs a Django database or a session of SQLAlchemy, and not the connection of a driver"
+ELSEWHERE = "only the function of a process may use its run: not a called function, another task or another thread"
+
+
+class CallFailed(Exception):
+    """The call `name` has failed for good, and its steps have been compensated.
+
+    `refused` is true if it was refused, and false if it has failed until the limit of its retries.
+    """
+
+    def __init__(self, name: str, message: str, refused: bool) -> None:
+        super().__init__(name, message, refused)
+        self.name, self.message, self.refused = name, message, refused
+
+    def __str__(self) -> str:
+        return f"the call {self.name} has {'been refused' if self.refused else 'failed'}: {self.message}"
+
+
+class SignalTimeout(Exception):
+    """The signal for which a process has waited has not arrived in time."""
+
+
+class Stop(BaseException):
+    """Ends the run, and not the process.  If the function catches it, each further operation raises it again."""
+
+
+class Callee(NamedTuple):
+    function: Function
+    takes_handle: bool
+
+
+@functools.lru_cache(maxsize=1024)
+def inspect_callee(function: Callable[..., Any], passes_handle: bool) -> Callee:
+    """A step opens a session of its own."""
+    if (step := getattr(function, MARK, None)) is not None:
+        return Callee(step.function, takes_handle=False)
+    return Callee(Function(function, passes_handle, handle="the session of the call"), passes_handle)
+
+
+class Operation(NamedTuple):
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return {"call": f"a call of {self.name}", "wait": f"a wait for {self.name}"}.get(self.kind, f"a {self.kind}")
+
+
+class BaseRun:
+    xid: str
+    """The id of the process."""
+    version: int
+    """The version that was declared when the process was started."""
+    now: datetime.datetime
+    """When the last wait or sleep has ended, or else when the process has started.  It is the same in each run."""
+
+    def __init__(
+        self, steps: Steps, declaration: ProcessDeclaration, transport: Transport, call: Call, body: Mapping[str, Any]
+    ) -> None:
+        self.xid, self.version, self.now = call.xid, body["version"], EPOCH + body["startedMs"] * MILLISECOND
+        self._steps, self._declaration, self._transport = steps, declaration, transport
+        self._incarnation, self._input = call.incarnation, body.get("input")
+        self._journal: list[Mapping[str, Any]] = list(body["journal"])
+        self._position = 0  # of the function's next operation
+        self._committed: dict[str, Any] | None = None  # the call that the next request concludes
+        self._owner, self._pause_at = identify_caller(), time.monotonic() + RUN_SECONDS
+        self._is_stopped = self._is_busy = False
+        self._misfit = ""  # why the code cannot go on with this process
+
+    def _stop(self, misfit: str = "") -> NoReturn:
+        if not self._is_stopped:
+            self._is_stopped, self._misfit = True, misfit
+        raise Stop(misfit)
+
+    async def _post(self, operation: Mapping[str, Any]) -> dict[str, Any]:
+        fields = name_fields(xid=self.xid, incarnation=self._incarnation or None, committed=self._committed)
+        committed, self._committed = self._committed, None
+        try:
+            fields |= {"position": len(self._journal), **operation}
+            return await self._transport.request("POST", ADVANCE, fields, due=math.inf)
+        except Error as error:
+            if error.code in (*LIMITS, "INVALID"):  # the refusal may have preceded it
+                self._committed = committed
+            raise
+
+    async def _advance(self, **operation: Mapping[str, Any]) -> dict[str, Any]:
+        """After any failure the run stops, and the cluster runs the function again if the process can move."""
+        try:
+            return await self._post(operation)
+        except (Error, OutcomeUnknown) as error:
+            code, is_last = getattr(error, "code", ""), not operation.keys() & {"call", "wait", "end"}
+            if code in LIMITS and not is_last and "failure" not in operation.get("end", ()):
+                await self._advance(end={"failure": describe_error(error)})
+            elif code == "INVALID" and not is_last:
+                self._stop(f"at position {len(self._journal)}, the cluster has refused the operation: {error}")
+            elif code not in OVERTAKEN:
+                log.warning("a run of the process %r has stopped, and is left to the cluster: %s", self.xid, error)
+            self._stop()
+
+    @contextlib.contextmanager
+    def _operate(self) -> Iterator[None]:
+        """Surrounds an operation.  If a cancellation interrupts it, the function cannot know its outcome."""
+        if self._is_stopped:
+            self._stop()
+        if self._is_busy or identify_caller() is not self._owner:
+            self._stop(f"at position {self._position}, {ELSEWHERE}")
+        self._is_busy = True
+        try:
+            yield
+        except BaseException as error:
+            self._is_stopped |= not isinstance(error, Exception)
+            raise
+        finally:
+            self._is_busy = False
+
+    def _check_position(self, found: object) -> None:
+        """Stop if the journal has something else at the function's position."""
+        if self._position < len(self._journal):
+            entry = self._journal[self._position]
+            if (expected := Operation(entry["kind"], entry.get("name", ""))) != found:
+                self._stop(f"at position {self._position}, the journal has {expected}, but the code has {found}")
+
+    def _take_entry(self, operation: Operation) -> Mapping[str, Any]:
+        self._check_position(operation)
+        self._position += 1
+        return self._journal[self._position - 1]
+
+    def _load_value(self, entry: Mapping[str, Any], kind: Any) -> Any:
+        try:
+            return _values.load(entry.get("value"), kind)
+        except _values.Mismatch as mismatch:
+            self._stop(f"at position {self._position - 1}, the value of {entry['name']} does not fit: {mismatch}")
+
+    async def _wait(self, signal: Signal[Any] | None, **limit: int | None) -> Any:
+        """Without a signal, it sleeps."""
+        with self._operate():
+            if self._position == len(self._journal):
+                named = {"name": signal.name, "hasUndo": signal.undo is not None} if signal else {}
+                if (entry := (await self._advance(wait=named | name_fields(**limit))).get("entry")) is None:
+                    self._stop()
+                self._journal.append(restore_floats(entry))
+            entry = self._take_entry(Operation("wait", signal.name) if signal else Operation("sleep", ""))
+            self.now = EPOCH + entry["atMs"] * MILLISECOND
+            if signal is not None and entry["outcome"] == "timeout":
+                raise SignalTimeout(f"the signal {signal.name} has not arrived in time")
+            return None if signal is None or signal.kind is None else self._load_value(entry, signal.kind)
+
+    async def _call(
+        self,
+        function: Callable[..., Any],
+        args: Sequence[Any],
+        name: str | None,
+        timeout: Duration | None,
+        retry: Duration | None,
+    ) -> Any:
+        with self._operate():
+            name = check_name(getattr(function, "__name__", None) if name is None else name, "call")
+            callee = inspect_callee(function, self._declaration.database.passes_handle)
+            if callee.function.is_async != self._declaration.function.is_async:
+                raise TypeError(f"{callee.function.name} and its process must both be async, or neither")
+            kind = callee.function.result_type
+            if self._position == len(self._journal):
+                callee.function.bind(args, {})
+                if self._committed is not None and time.monotonic() > self._pause_at:
+                    self._stop()
+                fields = name_fields(name=name, timeout_ms=convert_duration(timeout), retry_ms=convert_duration(retry))
+                await self._run_call(function, callee, args, fields)
+            if (entry := self._take_entry(Operation("call", name)))["outcome"] == "failure":
+                raise CallFailed(name, entry.get("message", ""), bool(entry.get("refused")))
+            return self._load_value(entry, kind)
+
+    async def _run_call(
+        self, function: Callable[..., Any], callee: Callee, args: Sequence[Any], fields: Mapping[str, Any]
+    ) -> None:
+        """Add its result to the journal, or stop."""
+        tx, name, database = None, fields["name"], self._declaration.database
+        what, kinds = f"the result of the call {name}", [callee.function.result_type]
+        try:
+            async with database.open_caller() as handle:
+                if (integration := find_integration(handle)) is None:
+                    raise Error("UNSUPPORTED", NO_SESSION)
+                caller = integration.open_caller(handle, self._steps if database.passes_handle else None)
+                tx = CallTransaction(self._transport, caller, fields, lambda call: self._advance(call=call))
+                work = functools.partial(function, *([handle] if callee.takes_handle else []), *args)
+                async with run_caller(tx):
+                    result = await work() if callee.function.is_async else call_application(work)
+                    tx.keep_result(store_value(what, result, kinds))
+        except BaseException as error:
+            if tx is None or not tx.has_committed:
+                await self._report_failure(name, tx, error)
+            if not isinstance(error, Exception):
+                raise
+            log.exception(
+                "the call %s of the process %r has committed, but one of its hooks has failed", name, self.xid
+            )
+        finally:
+            if tx is not None and tx.has_committed:
+                self._committed = tx.describe_commit()
+                self._journal.append({"kind": "call", "name": name, "outcome": "result", "value": tx.result})
+        if self._is_stopped:  # the called function has caught that
+            self._stop()
+
+    async def _report_failure(self, name: str, tx: CallTransaction | None, error: BaseException) -> NoReturn:
+        """The function gets the failure in a later run, after the compensation."""
+        failed = tx.describe_failure(error) if tx is not None and tx.has_failed else None
+        if isinstance(error, Exception) and not (failed and failed["refused"]):
+            log.error("the call %s of the process %r has failed", name, self.xid, exc_info=error)
+        if failed is not None:
+            with shield():
+                await self._advance(failed=failed)
+        if not isinstance(error, Exception):
+            raise error
+        if tx is not None and tx.root.is_begun:
+            self._stop()
+        self._stop(f"at position {self._position}, the call {name} cannot begin: {describe_error(error)}")
+
+    async def _run_function(self) -> dict[str, Any]:
+        """Return the request's `end`."""
+        function = self._declaration.function
+        try:
+            work = functools.partial(function.call, self, **self._declaration.load_input(self._input or {}))
+        except _values.Mismatch as mismatch:
+            self._stop(f"at position 0, the input does not fit {function.name}: {mismatch}")
+        try:
+            result = await work() if function.is_async else call_application(work)
+        except Exception as error:
+            if self._is_stopped:
+                self._stop()
+            self._check_position(f"raised {describe_error(error)}")
+            if not isinstance(error, CallFailed | SignalTimeout | Refused):
+                log.exception("the process %r has failed, and is undone", self.xid)
+            return {"failure": describe_error(error)}
+        if self._is_stopped:
+            self._stop()
+        self._check_position("returned")
+        try:
+            return {"result": store_value("the result of the process", result, [function.result_type])}
+        except Error as error:
+            if error.code not in LIMITS:
+                self._stop(f"at position {self._position}, {error.message}")
+            return {"failure": describe_error(error)}
+
+    async def _execute(self) -> None:
+        try:
+            await self._advance(end=await self._run_function())
+        except* Stop:
+            pass
+        finally:
+            self._is_stopped = True
+            if self._misfit:
+                log.error("the process %r cannot go on: %s", self.xid, self._misfit)
+            if self._misfit or self._committed is not None:
+                with shield(), contextlib.suppress(Stop):
+                    await self._advance(**({"stop": {"message": format_reason(self._misfit)}} if self._misfit else {}))
+
+
+class AsyncRun(BaseRun):
+    """`Run` for asyncio.  Await each operation before the next, and in the function's own task."""
+
+    @overload
+    async def call[*A, T](
+        self,
+        function: Callable[[Any, *A], Awaitable[T]],
+        /,
+        *args: *A,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        retry: Duration | None = None,
+    ) -> T: ...
+    @overload
+    async def call[*A, T](
+        self,
+        function: Callable[[*A], Awaitable[T]],
+        /,
+        *args: *A,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        retry: Duration | None = None,
+    ) -> T: ...
+    async def call(  # type: ignore[misc]  # mypy does not match *A with Any
+        self,
+        function: Callable[..., Any],
+        /,
+        *args: Any,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        retry: Duration | None = None,
+    ) -> Any:
+        """See `Run.call()`."""
+        return await self._call(function, args, name, timeout, retry)
+
+    async def wait[T](self, signal: Signal[T], timeout: Duration | None = None) -> T:
+        """See `Run.wait()`."""
+        return cast(T, await self._wait(self._declaration.find_signal(signal), timeout_ms=convert_duration(timeout)))
+
+    async def sleep(self, duration: Duration) -> None:
+        await self._wait(None, timeout_ms=convert_duration(duration or 0))
+
+    async def sleep_until(self, time: datetime.datetime) -> None:
+        await self._wait(None, until_ms=convert_time(time))
+
+
+class Run(BaseRun):
+    """The first argument of a process's function.  A duration is a `timedelta`, or a number of seconds."""
+
+    @overload
+    def call[*A, T](
+        self,
+        function: Callable[[Any, *A], T],
+        /,
+        *args: *A,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        retry: Duration | None = None,
+    ) -> T: ...
+    @overload
+    def call[*A, T](
+        self,
+        function: Callable[[*A], T],
+        /,
+        *args: *A,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        retry: Duration | None = None,
+    ) -> T: ...
+    def call(  # type: ignore[misc]
+        self,
+        function: Callable[..., Any],
+        /,
+        *args: Any,
+        name: str | None = None,
+        timeout: Duration | None = None,
+        retry: Duration | None = None,
+    ) -> Any:
+        """Run `function` in a transaction, once, and return its result.  It may also be a step.
+
+        With SQLAlchemy it gets a session before `args`.  `timeout` limits one attempt, by default to a minute.  A
+        refusal raises `CallFailed`, and so does another failure that has lasted for `retry`, by default six hours.
+        `name` stands for the function in the journal, and is by default its own.
+        """
+        return run(self._call(function, args, name, timeout, retry))
+
+    def wait[T](self, signal: Signal[T], timeout: Duration | None = None) -> T:
+        """Return the value of the oldest such signal that the process has not used, or raise `SignalTimeout`."""
+        return cast(T, run(self._wait(self._declaration.find_signal(signal), timeout_ms=convert_duration(timeout))))
+
+    def sleep(self, duration: Duration) -> None:
+        run(self._wait(None, timeout_ms=convert_duration(duration or 0)))
+
+    def sleep_until(self, time: datetime.datetime) -> None:
+        """`time` needs a zone."""
+        run(self._wait(None, until_ms=convert_time(time)))

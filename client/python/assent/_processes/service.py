@@ -1,0 +1,36 @@
+"""Serves the cluster's callbacks for one declared process: its runs, and the undos of its start and its signals."""
+
+import dataclasses
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from .._base.call import Call
+from .._base.scope import enter_scope
+from .._errors import Error
+from .._protocol.transport import Transport
+from .._steps.steps import Steps
+from .declaration import VALUE, ProcessDeclaration
+from .run import AsyncRun, Run
+
+
+class ProcessService:
+    def __init__(self, steps: Steps, declaration: ProcessDeclaration, transport: Transport) -> None:
+        self.steps, self.declaration, self.transport = steps, declaration, transport
+
+    async def run_function(self, call: Call, body: Mapping[str, Any]) -> None:
+        declaration, context = self.declaration, body.get("context") or {}
+        database = declaration.database
+        kind = AsyncRun if declaration.function.is_async else Run
+        variables = self.steps._restore_context(context.get("context", {}))
+        with enter_scope(None), variables, database.restore_locale(context), database.restore_tenant(context):
+            await kind(self.steps, declaration, self.transport, call, body)._execute()
+
+    async def run_undo(self, call: Call, body: Mapping[str, Any]) -> None:
+        signal = body.get("signal") or None
+        if (undo := self.declaration.undos.get(signal)) is None:
+            what = "its start" if signal is None else f"the signal {signal}"
+            raise Error("NOT_FOUND", f"the process {self.declaration.name} no longer declares the undo of {what}")
+        arguments = dict(body.get("input") or {}) | ({} if signal is None else {VALUE: body.get(VALUE)})
+        payload = json.dumps({**(body.get("context") or {}), "arguments": arguments}).encode()
+        await self.steps._run_callback(undo, dataclasses.replace(call, op="cancel", body=payload))

@@ -1,0 +1,61 @@
+"""What the process `script` has in common in both frameworks."""
+import contextlib
+import datetime
+from os import environ
+
+import assent
+
+HAS_PROCESSES = hasattr(assent, "process")  # the service also runs on the last release
+
+
+def read_seconds(operation, name):
+    return operation[name] / 1000 if name in operation else None
+
+
+def begin_operation(run, id, operation, functions, signals):
+    """Return its result, or with asyncio something to await."""
+    match operation["op"]:
+        case "call":
+            function = functions["second" if environ.get("CHANGED_CODE") == "1" else operation["name"]]
+            limits = {"timeout": read_seconds(operation, "timeoutMs"), "retry": read_seconds(operation, "retryMs")}
+            return run.call(function, id, operation.get("actions", []), **limits)
+        case "wait":
+            return run.wait(signals[operation["name"]], read_seconds(operation, "timeoutMs"))
+        case "sleep" if "untilMs" in operation:
+            return run.sleep_until(datetime.datetime.fromtimestamp(operation["untilMs"] / 1000, datetime.UTC))
+        case "sleep":
+            return run.sleep(read_seconds(operation, "ms"))
+        case _:
+            raise RuntimeError("the process was told to throw")
+
+
+@contextlib.contextmanager
+def collect_failure(operation, texts):
+    try:
+        yield
+    except BaseException as error:
+        if operation.get("swallow"):
+            texts.append("swallowed")
+        elif operation.get("catch") and isinstance(error, assent.CallFailed | assent.SignalTimeout):
+            texts.append("failed" if isinstance(error, assent.CallFailed) else "timeout")
+        else:
+            raise
+
+
+def send_command(process, command):
+    """Return its result, or with asyncio something to await."""
+    xid = command["xid"]
+    match command["do"].removeprefix("process-"):
+        case "start":
+            return process.start(xid, **command["input"])
+        case "signal":
+            return process.signal(xid, assent.Signal(command["name"], str), command["value"], id=command.get("signalId"))
+        case "cancel":
+            return process.cancel(xid)
+        case _:
+            return process.status(xid, wait=command.get("waitMs", 0) / 1000)
+
+
+def describe_result(result):
+    is_state = isinstance(result, assent.ProcessState)
+    return {"status": result.status, "result": result.result, "position": len(result.journal)} if is_state else {}
