@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Lets something fail at each point of an order over three services; points.py describes the order.
+"""Lets something fail at each point of an order over three services, which points.py describes, and of a process.
 
 In the end, the caller's row must exist exactly if the transaction has committed and its steps stand."""
 import argparse
@@ -23,9 +23,11 @@ from databases import MySql, Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from points import AFTER_COMMIT, AFTER_DELEGATION, BEFORE_COMMIT, Chain, Orders  # noqa: E402
+from process_kills import IN_CALL, OUTSIDE_CALLS, check_process_fault  # noqa: E402
 from processes import until  # noqa: E402
 from run import LANGUAGES, build_services  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
+from scripts import check_process, sleep, start_process  # noqa: E402
 from services import ENDS, Service, World, draw_id  # noqa: E402
 from situations import add_to, check, has_postgresql, list_undone  # noqa: E402
 
@@ -226,6 +228,36 @@ def the_row_decides_after_a_restore(service, *_):
         check(world.await_end(order.held_id), "COMMITTED UNVERIFIED")
         check(order.chain.middle.read_events(order.held_id), ["hold", "confirm"])
         check(order.chain.last.read_events(order.booked_id), ["book"])
+
+
+def check_fault_in_processes(world, cause, repair, victim=None):
+    """Each service runs processes that call the next one.  Only few may stop within a call at once."""
+    pairs = [chain[:2] for chain in list_chains(world)
+             if not isinstance(chain.caller, SqliteCaller) and (victim is None or victim in chain[:2])]
+    for points in OUTSIDE_CALLS + IN_CALL[:STOPPED_MAX], IN_CALL[STOPPED_MAX:]:
+        check_process_fault(pairs, points, cause, repair)
+
+
+@add_to(OF_EACH, when=lambda victim: not isinstance(victim, SqliteCaller), is_exclusive=True)
+def a_service_is_killed_at_each_point_of_a_process(victim, _):
+    check_fault_in_processes(victim.world, victim.kill, victim.revive, victim)
+
+
+@add_to(OF_ALL, is_exclusive=True)
+def the_leader_is_killed_at_each_point_of_a_process(service, *_):
+    check_fault_in_processes(service.world, service.world.cluster.kill_leader, service.world.cluster.start)
+
+
+@add_to(OF_ALL, is_exclusive=True)
+def the_database_server_is_killed_at_each_point_of_a_process(service, *_):
+    check_fault_in_processes(service.world, service.world.server.kill, service.world.server.start)
+
+
+@add_to(OF_EACH, when=lambda shop: not isinstance(shop, SqliteCaller))
+def a_process_with_too_many_positions_is_undone(shop, id):
+    start_process(shop, id, *[sleep(untilMs=1)] * 1001)
+    view = check_process(shop, id, "ROLLED_BACK", None, ["unstart"])
+    assert len(view["journal"]) == 1000 and re.search("1,?000", view["reason"]), view["reason"]
 
 
 def main():

@@ -20,13 +20,11 @@ BEFORE_DELEGATION, AFTER_DELEGATION = "before caller delegate", "after caller de
 Chain = collections.namedtuple("Chain", "caller middle last")
 
 
-class Order:
-    """`outcome` is the future of the caller's response.  To reach a delegation, the middle service acts like one of 0.6."""
+class Stoppable:
+    """Work that waits at the point `stop` until it is released."""
 
-    def __init__(self, chain, stop):
-        self.id, self.chain, self.stop, self.points, self.xid, self.outcome = draw_id(), chain, stop, [], None, None
-        self.held_id, self.booked_id = f"{self.id}h", f"{self.id}b"
-        self.delegates = stop in (BEFORE_DELEGATION, AFTER_DELEGATION)
+    def __init__(self, stop):
+        self.id, self.stop, self.points = draw_id(), stop, []
         self.is_stopped, self.released, self.open_requests = False, threading.Event(), []
 
     def pass_point(self, point):
@@ -38,6 +36,16 @@ class Order:
             self.is_stopped = point == self.stop
         if self.is_stopped:
             self.released.wait()
+
+
+class Order(Stoppable):
+    """`outcome` is the future of the caller's response.  To reach a delegation, the middle service acts like one of 0.6."""
+
+    def __init__(self, chain, stop):
+        super().__init__(stop)
+        self.chain, self.xid, self.outcome = chain, None, None
+        self.held_id, self.booked_id = f"{self.id}h", f"{self.id}b"
+        self.delegates = stop in (BEFORE_DELEGATION, AFTER_DELEGATION)
 
 
 class Orders(contextlib.ExitStack):

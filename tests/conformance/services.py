@@ -28,6 +28,7 @@ class Service:
         self.stack, self.is_old = label.partition(":")[2], label == "old"
         self.name, (self.port, self.unused_port) = "shop_" + re.sub(r"\W", "_", label), free_ports(2)
         self.is_killed = self.is_announcing = False
+        self.variables = {}
         self.log = world.cluster.folder / f"{self.name}.log"
         self.gateway = Proxy(lambda request: send(self.port, request))
         self.uplink = Uplink(world.forward_to_cluster, world.server_tls)
@@ -57,7 +58,7 @@ class Service:
         settings = {"ASSENT_ENDPOINTS": f"{scheme}://127.0.0.1:{self.unused_port},{self.uplink.url}",
                     "ASSENT_APPLICATION": self.name, "ASSENT_PROPAGATION_KEY": KEY, "ASSENT_SERVICE_URL": self.gateway.url,
                     "PORT": self.port, **self.describe_database(), "RESOURCE": self.name,
-                    "SERVICES": ",".join(service.gateway.url for service in world.services)}
+                    "SERVICES": ",".join(service.gateway.url for service in world.services), **self.variables}
         if world.cluster.tls:
             settings |= {"ASSENT_TOKEN": world.cluster.token, "ASSENT_CA_FILE": world.cluster.ca,
                          "ASSENT_NAMESPACE": world.namespace}
@@ -95,6 +96,20 @@ class Service:
             self.process.wait()
             self.spawn()
             self.await_start()
+
+    @contextlib.contextmanager
+    def deploy(self, **variables):
+        """Runs the service with these further variables meanwhile."""
+        def restart(wanted):
+            self.kill()
+            self.variables = wanted
+            self.revive()
+
+        try:
+            restart(variables)
+            yield
+        finally:
+            restart({})
 
     def post(self, path, body):
         return send(self.port, Request("POST", path, {"Content-Type": "application/json"}, json.dumps(body).encode()))
