@@ -1,6 +1,7 @@
 # What is asked and how it is judged.  The program takes the whole list; self-tests link the checkers.
 add_library(jepsen_workloads STATIC common.c stub.c clocks.c tcc.c steps.c objects.c vector.c guarded.c follow.c lists.c
-    sessions.c status.c deadline.c decide.c orphan.c trees.c workflow.c async.c seata.c seata_rows.c seata_wire.c)
+    sessions.c status.c deadline.c decide.c orphan.c trees.c workflow.c async.c seata.c seata_rows.c seata_wire.c
+    process.c process_check.c process_service.c)
 target_include_directories(jepsen_workloads PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/jepsen/harness)
 target_link_libraries(jepsen_workloads PUBLIC jepsen_checkers jepsen_history PkgConfig::LIBCURL
     PkgConfig::LIBMICROHTTPD PkgConfig::JANSSON Threads::Threads

@@ -142,14 +142,16 @@ static const char *header(struct MHD_Connection *c, const char *name)
 
 static enum MHD_Result answer(struct stub *s, struct MHD_Connection *c, const struct body *body)
 {
-    static char failure[] = "FAILURE", empty[] = "";
+    static char failure[] = "FAILURE";
+    char response[STUB_RESPONSE_MAX] = "";
     json_t *payload = body->n > 0 ? json_loadb(body->bytes, body->n, 0, NULL) : NULL;
     const struct stub_call call = {header(c, "Assent-Xid"),
                                    header(c, "Assent-Branch"),
                                    header(c, "Assent-Op"),
                                    strtoull(header(c, "Assent-Token"), NULL, 10),
                                    payload,
-                                   c};
+                                   c,
+                                   response};
     stub_lock(s);
     uint64_t luck = chance(s, 1000), way = luck < s->trouble ? luck % 4 : 9;
     bool away = s->away;
@@ -169,8 +171,8 @@ static enum MHD_Result answer(struct stub *s, struct MHD_Connection *c, const st
         return MHD_NO; /* done, but the answer is lost */
     if (way == 2)
         late(luck);
-    char *text = status == 409 ? failure : empty;
-    struct MHD_Response *r = MHD_create_response_from_buffer(strlen(text), text, MHD_RESPMEM_PERSISTENT);
+    char *text = status == 409 && response[0] == 0 ? failure : response;
+    struct MHD_Response *r = MHD_create_response_from_buffer(strlen(text), text, MHD_RESPMEM_MUST_COPY);
     enum MHD_Result rv = MHD_queue_response(c, status, r);
     MHD_destroy_response(r);
     return rv;

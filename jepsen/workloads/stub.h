@@ -13,6 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define STUB_RESPONSE_MAX 128
+
 struct run;
 struct stub;
 
@@ -21,6 +23,7 @@ struct stub_call {
     uint64_t token;
     const json_t *body; /* NULL: none */
     void *request;      /* for stub_header(); NULL: the call did not come by HTTP */
+    char *response;     /* with `request`: STUB_RESPONSE_MAX bytes for a body other than the usual one */
 };
 /* A header of the call; NULL: there is none. */
 const char *stub_header(void *request, const char *name);

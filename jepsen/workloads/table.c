@@ -6,7 +6,7 @@ extern const struct workload workload_lamport, workload_tso, workload_sequence, 
     workload_register_stale, workload_registered, workload_idempotency, workload_vector, workload_freeze,
     workload_events, workload_append, workload_append_unfrozen, workload_sessions, workload_sessions_stale,
     workload_status, workload_deadline, workload_orphan, workload_nested, workload_workflow, workload_async,
-    workload_seata, workload_seata_rows;
+    workload_seata, workload_seata_rows, workload_process;
 
 #ifdef JEPSEN_DATABASES
 extern const struct workload workload_xa, workload_xfer, workload_at, workload_orphan_db, workload_archive,
@@ -23,6 +23,7 @@ const struct workload *const workloads[] = {
     &workload_orphan,
     &workload_nested,
     &workload_workflow,
+    &workload_process,
     &workload_async,
     &workload_seata,
     &workload_seata_rows,

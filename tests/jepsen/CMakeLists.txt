@@ -13,7 +13,7 @@ assent_test(test_jepsen_linear test_linear.c LIBS jepsen_checkers jepsen_referen
 assent_test(test_jepsen_append test_append.c LIBS jepsen_checkers jepsen_reference LABEL jepsen)
 add_library(jepsen_workload_rows OBJECT workload_rows.c ${CMAKE_SOURCE_DIR}/jepsen/harness/http.c)
 target_link_libraries(jepsen_workload_rows PUBLIC jepsen_workloads jepsen_reference)
-foreach(part workloads transactions flows)
+foreach(part workloads transactions flows processes)
     assent_test(test_jepsen_${part} test_${part}.c LIBS jepsen_workload_rows LABEL jepsen)
 endforeach()
 if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
