@@ -200,6 +200,10 @@ bench/orders: programs
 	@deploy/setup.sh integration
 	@tests/bench/orders/run.py $(RELEASE) $(OPTIONS) $(addprefix --seconds ,$(BENCH_SECONDS))
 
+bench/processes: programs
+	@deploy/setup.sh integration
+	@tests/bench/orders/process_costs.py $(RELEASE) $(OPTIONS) $(addprefix --seconds ,$(BENCH_SECONDS))
+
 bench/outbox: build
 	@deploy/setup.sh integration
 	@tests/bench/outbox.py $(RELEASE)

@@ -38,6 +38,7 @@ PARTS = {
                      "{bench} participants --op grpc --warmup 3 --runs 1"],
     "databases": ["{bench} databases --duration 3 --runs 1", "tests/java/java.py {build} build/java benchmark 5"],
     "orders": ["tests/bench/orders/run.py {build} --seconds {seconds}"],
+    "processes": ["tests/bench/orders/process_costs.py {build} --seconds {seconds}"],
     "messages": [*(f"tests/bench/outbox.py {{build}} --seconds 10 --only {name}"
                    for name in ("rates latency", "outage --nodes 1", "backlog --nodes 1")),
                  "tests/bench/kafka.py {build} --duration 3 --warmup 14"],
@@ -124,7 +125,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=lambda path: Path(path).resolve())
     parser.add_argument("parts", nargs="*", metavar="part", help=f"some of {', '.join(PARTS)}; all by default")
-    parser.add_argument("--seconds", type=int, default=20, help="for each row of the part orders; 3 is a short run")
+    parser.add_argument("--seconds", type=int, default=20, help="for each row of the parts orders and processes")
     parser.add_argument("--compare", choices=["requests", "peers"], help=argparse.SUPPRESS)
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):

@@ -178,25 +178,34 @@ def warm_up(rows: list[Row], seconds: float) -> None:
             return
 
 
+def start_rows(stack: contextlib.ExitStack, build: Path, descriptions: dict[str, Description]) -> tuple[Cluster, list[Row]]:
+    server = stack.enter_context(Postgres(["fsync=on", "max_connections=1000"]))
+    cluster = Cluster(build, 3, ["--branch-secret", "http://=key"])
+    cluster.write_file("key", KEY)
+    stack.enter_context(cluster)
+    distinct = {tuple(description.command): description for description in descriptions.values()}
+    applications = {command: start_application(stack, cluster, server, each) for command, each in distinct.items()}
+    return cluster, [Row(name, each, applications[tuple(each.command)]) for name, each in descriptions.items()]
+
+
+def take_turns(title: str, rows: list[Row], seconds: float) -> None:
+    """Measures the rows, and prints their figures."""
+    for number in range(ROUNDS):
+        for row in rows[::-1 if number % 2 else 1]:
+            row.measure(seconds / ROUNDS)
+    parts = "".join(f"{part:>13}" for part in rows[0].pids)
+    print(f"\n{title:48}{'threads':>8}{'orders/s':>10}{'p50 ms':>8}{parts}")
+    print(*map(Row.format_figures, rows), sep="\n", flush=True)
+
+
 def compare_rows(build: Path, language: str, descriptions: dict[str, Description], seconds: float) -> dict[str, Figures]:
     with contextlib.ExitStack() as stack:
-        server = stack.enter_context(Postgres(["fsync=on", "max_connections=1000"]))
-        cluster = Cluster(build, 3, ["--branch-secret", "http://=key"])
-        cluster.write_file("key", KEY)
-        stack.enter_context(cluster)
-        distinct = {tuple(description.command): description for description in descriptions.values()}
-        applications = {command: start_application(stack, cluster, server, each) for command, each in distinct.items()}
-        rows = [Row(name, each, applications[tuple(each.command)]) for name, each in descriptions.items()]
+        cluster, rows = start_rows(stack, build, descriptions)
         for row in rows:
             await_announcement(cluster, row)
-        for application in applications.values():
-            warm_up([row for row in rows if row.process is application.process], seconds / ROUNDS)
-        for number in range(ROUNDS):
-            for row in rows[::-1 if number % 2 else 1]:
-                row.measure(seconds / ROUNDS)
-        parts = "".join(f"{part:>13}" for part in rows[0].pids)
-        print(f"\n{language:48}{'threads':>8}{'orders/s':>10}{'p50 ms':>8}{parts}")
-        print(*map(Row.format_figures, rows), sep="\n", flush=True)
+        for process in dict.fromkeys(row.process for row in rows):
+            warm_up([row for row in rows if row.process is process], seconds / ROUNDS)
+        take_turns(language, rows, seconds)
     return {row.name: row.compute_figures() for row in rows}
 
 

@@ -1,5 +1,6 @@
 // Places the orders of the benchmark; ../run.py describes the exchange. The arguments are a coordinator and a
-// variation of the order, or a coordinator, "serve" and the number of a called service's step.
+// variation of the order, or a coordinator, "serve" and the number of a called service's step. For a process, they are
+// a coordinator, a variation and a number of positions.
 package main
 
 import (
@@ -41,7 +42,11 @@ type coordinator interface {
 	// prepareCaller returns the order whose steps run in these services.
 	prepareCaller(urls []string) func(item int)
 	prepareService(c change) http.Handler
+	prepareProcess(variation string, positions int) timedOrder
 }
+
+// A timedOrder returns the duration of the part that counts.
+type timedOrder func(item int) time.Duration
 
 var ctx = context.Background()
 
@@ -90,15 +95,21 @@ func preparePlain(pool *pgxpool.Pool) func(int) {
 	}
 }
 
-func measure(order func(int), clients int, seconds float64) map[string]any {
+func timeWhole(order func(int)) timedOrder {
+	return func(item int) time.Duration {
+		begun := time.Now()
+		order(item)
+		return time.Since(begun)
+	}
+}
+
+func measure(order timedOrder, clients int, seconds float64) map[string]any {
 	var group sync.WaitGroup
 	durations, start := make([][]time.Duration, clients), time.Now()
 	for client := range clients {
 		group.Go(func() {
 			for len(durations[client]) == 0 || time.Since(start).Seconds() < seconds {
-				begun := time.Now()
-				order(rand.Intn(items))
-				durations[client] = append(durations[client], time.Since(begun))
+				durations[client] = append(durations[client], order(rand.Intn(items)))
 			}
 		})
 	}
@@ -109,18 +120,20 @@ func measure(order func(int), clients int, seconds float64) map[string]any {
 }
 
 // prepare does not return in a called service.
-func prepare(pool *pgxpool.Pool, name, variation string) func(int) {
+func prepare(pool *pgxpool.Pool, name, variation string) timedOrder {
 	if name == "plain" {
-		return preparePlain(pool)
+		return timeWhole(preparePlain(pool))
 	}
 	c := map[string]func(*pgxpool.Pool) coordinator{"assent": newAssent, "dbos": newDBOS}[name](pool)
 	switch variation {
 	case "serve":
 		listen(c.prepareService(changes[must(strconv.Atoi(os.Args[3]))]))
 	case "services":
-		return c.prepareCaller(strings.Split(os.Getenv("SERVICES"), ","))
+		return timeWhole(c.prepareCaller(strings.Split(os.Getenv("SERVICES"), ",")))
+	case "order", "results":
+		return timeWhole(c.prepareOrder(variation == "results"))
 	}
-	return c.prepareOrder(variation == "results")
+	return c.prepareProcess(variation, must(strconv.Atoi(os.Args[3])))
 }
 
 func main() {

@@ -104,12 +104,16 @@ def open_plain():
     return place_order
 
 
-def create_dbos_change():
-    """Returns the transaction that runs a statement."""
+def create_dbos_source():
     from dbos import DBOS, SQLAlchemyDatasource
 
     DBOS(config={"name": "shop", "system_database_url": format_url("psycopg"), "log_level": "ERROR"})
-    source = SQLAlchemyDatasource.create(format_url("psycopg"), {"pool_size": CONNECTIONS})
+    return SQLAlchemyDatasource.create(format_url("psycopg"), {"pool_size": CONNECTIONS})
+
+
+def create_dbos_change():
+    """Returns the transaction that runs a statement."""
+    source = create_dbos_source()
 
     @source.transaction(isolation_level="READ COMMITTED")
     def change(sql, item):
@@ -403,11 +407,11 @@ ROWS = {
 
 
 def repeat_orders(place_order, end):
+    """An order of which only a part counts returns the time of that part."""
     times = []
     while not times or time.monotonic() < end:
         start = time.monotonic()
-        place_order(random.randrange(ITEMS))
-        times.append(time.monotonic() - start)
+        times.append(place_order(random.randrange(ITEMS)) or time.monotonic() - start)
     return times
 
 
@@ -436,9 +440,13 @@ def serve_row(place_order):
         print(json.dumps(result), flush=True)
 
 
-def list_rows():
+def format_program(file):
     settings = [f"{name}={os.environ[name]}" for name in ("PYTHONPATH", "PYTHONPYCACHEPREFIX")]
-    program = ["env", "-u", "PYTHONDONTWRITEBYTECODE", *settings, sys.executable, __file__]
+    return ["env", "-u", "PYTHONDONTWRITEBYTECODE", *settings, sys.executable, file]
+
+
+def list_rows():
+    program = format_program(__file__)
     rows = {row: {"command": [*program, row]} for row in ROWS}
     for row, way in TRANSFERS.items():
         rows[row] |= {"threads": TRANSFER_THREADS, "services": [[*program, "--serve", way]],
