@@ -135,6 +135,7 @@ add_subdirectory(api/grpc)
 
 add_library(assent_node STATIC
     capacity.c
+    dev_command.c
     exhaustion.c
     metrics.c
     node.c
@@ -255,6 +256,10 @@ add_library(assent_node STATIC
     leader/call_audit.c
     leader/call_response.c
     leader/database_call.c
+    leader/development/idle.c
+    leader/development/jobs.c
+    leader/development/messages.c
+    leader/development/reset.c
     leader/fault_call.c
     leader/local_call.c
     leader/member_call.c
@@ -278,6 +283,7 @@ add_library(assent_node STATIC
     leader/outbox/removal.c
     leader/outbox/round.c
     leader/outbox/search.c
+    leader/outbox/testing.c
     leader/resources/prepared_row.c
     leader/reads/read_gate.c
     leader/checks/repeat_check.c
@@ -290,6 +296,7 @@ add_library(assent_node STATIC
     replica/comparison.c
     replica/context.c
     replica/counters.c
+    replica/development_files.c
     replica/event_watch.c
     replica/events.c
     replica/node_time.c

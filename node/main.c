@@ -13,6 +13,7 @@
 #include "node/base/json_room.h"
 #include "node/console/console.h"
 #include "node/databases/conn.h"
+#include "node/dev_command.h"
 #include "node/executor/brokers/brokers.h"
 #include "node/exhaustion.h"
 #include "node/node.h"
@@ -156,6 +157,8 @@ struct process {
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct process *p = signal->data;
+    if (node_stops(&p->node) && p->node.config->development)
+        return; /* it stops quickly, and may have a temporary directory to remove */
     if (node_stops(&p->node)) {
         log_write(&p->node.logger, LOG_WARNING, "killed", "signal=%d reason=asked twice to stop", number);
         _Exit(128 + number);
@@ -185,7 +188,8 @@ static void raise_file_limit(void)
     }
 }
 
-static int run(const struct config *config, int argc, char **argv)
+/* `dev` is NULL unless it is a development node. */
+static int run(const struct config *config, int argc, char **argv, struct dev_command *dev)
 {
     static struct process process; /* the only one */
     uv_loop_t loop;
@@ -219,22 +223,44 @@ static int run(const struct config *config, int argc, char **argv)
     notify_open(&process.notify, &loop, environ);
     process.reload = (struct reload){argc, argv, environ};
     /* Without anything to read again SIGHUP ends the process, as at the end of a terminal. */
-    const int n = reload_has_use(config) || notify_wanted(&process.notify) ? 3 : 2;
+    const int n = reload_has_use(config) || notify_wanted(&process.notify) || dev != NULL ? 3 : 2;
     for (int i = 0; i < n; i++) {
         uv_signal_init(&loop, &signals[i]);
         signals[i].data = &process;
-        uv_signal_start(&signals[i], numbers[i].cb, numbers[i].number);
+        uv_signal_start(&signals[i], dev != NULL ? on_signal : numbers[i].cb, numbers[i].number);
         uv_unref((uv_handle_t *)&signals[i]);
     }
+    if (dev != NULL)
+        dev_command_attach(dev, &process.node);
     notify_ready(&process.notify);
     uv_run(&loop, UV_RUN_DEFAULT);
     node_close(&process.node);
+    if (dev != NULL)
+        dev_command_close(dev); /* while signals are still handled */
     for (int i = 0; i < n; i++)
         uv_close((uv_handle_t *)&signals[i], NULL);
+    if (dev != NULL)
+        signal(SIGTERM, SIG_IGN); /* its input may end now */
     notify_close(&process.notify);
     uv_run(&loop, UV_RUN_DEFAULT);
     uv_loop_close(&loop);
     return EXIT_SUCCESS;
+}
+
+static int run_development(int argc, char **argv)
+{
+    static struct dev_command dev;
+    struct config config;
+    char err[CONFIG_ERROR_BYTES] = "";
+    const enum config_answer answer = dev_command_open(&dev, &config, argc, argv, err, sizeof err);
+    int status = answer == CONFIG_ERROR ? EXIT_USAGE : EXIT_SUCCESS;
+    if (answer == CONFIG_ERROR)
+        fprintf(stderr, "assentd: %s\n", err);
+    if (answer == CONFIG_RUN)
+        status = run(&config, argc, argv, &dev);
+    dev_command_close(&dev);
+    config_close(&config);
+    return dev.has_failed ? EXIT_FAILURE : status;
 }
 
 /* Detached threads of MariaDB connections may still be in OpenSSL when the process exits, so it must not
@@ -263,6 +289,8 @@ int main(int argc, char **argv)
         return EXIT_SUCCESS;
     }
     json_room_install();
+    if (argc > 1 && strcmp(argv[1], "dev") == 0)
+        return run_development(argc - 1, argv + 1);
     struct config config;
     char err[CONFIG_ERROR_BYTES] = "";
     int status = EXIT_SUCCESS;
@@ -279,7 +307,7 @@ int main(int argc, char **argv)
         status = checks ? report_check(false) : EXIT_USAGE;
         break;
     case CONFIG_RUN:
-        status = checks ? check_config(&config) : run(&config, argc, argv);
+        status = checks ? check_config(&config) : run(&config, argc, argv, NULL);
         break;
     }
     config_close(&config);

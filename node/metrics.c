@@ -265,11 +265,11 @@ static uint64_t in_status(const struct codec_node *counts, const char *status)
 }
 
 /* What an operator should look at, of all namespaces. */
-static void put_attention(const struct codec_node *data, struct text *out)
+static void put_attention(const struct codec_node *data, int64_t wall_us, struct text *out)
 {
     const struct codec_node *counts = codec_get(data, "counts");
     int64_t oldest_us = codec_as_int(codec_get(data, "oldestUnfinishedUs"));
-    int64_t age_us = oldest_us != 0 ? node_now_us() - oldest_us : 0;
+    int64_t age_us = oldest_us != 0 ? wall_us - oldest_us : 0;
     gauge(out, "transactions_suspended", "Transactions that wait for an operator.",
           in_status(counts, "SUSPENDED"));
     gauge(out, "transactions_stopped", "Retained transactions that an operator has stopped.",
@@ -320,7 +320,7 @@ static void put_transactions(struct node *node, struct text *out)
                 label(out, codec_as_bytes(codec_get(row, "status")));
                 text_printf(out, "\"} %llu\n", (unsigned long long)codec_as_uint(codec_get(row, "count")));
             }
-            put_attention(result.data, out);
+            put_attention(result.data, node_wall_us(node), out);
             head(out, "transaction_overdue_seconds", "gauge",
                  "Longest time for which a transaction's work has been due; planned waits do not count.");
             text_printf(out, "assent_transaction_overdue_seconds %.3f\n",

@@ -35,6 +35,7 @@
 #include "node/executor/transport/networks.h"
 #include "node/leader/archived_ends.h"
 #include "node/leader/checks/throttle.h"
+#include "node/leader/development/development.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
@@ -48,6 +49,7 @@
 #include "node/node_private.h"
 #include "node/outbox_message.h"
 #include "node/replica/comparison.h"
+#include "node/replica/development_files.h"
 #include "node/replica/node_time.h"
 #include "node/replica/rebuild.h"
 #include "node/replica/restore_files.h"
@@ -438,10 +440,13 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
     init(node, loop, config);
     err[0] = 0;
     secrets_look(config, &node->logger);
-    variables_log_unknown(environ, &node->logger);
+    if (!config->development)
+        variables_log_unknown(environ, &node->logger);
     restore_files_read_digest(config->data, node->restored_digest);
     bool diverged = false;
     int status = restore_files_check_finished(config->data, err, err_size);
+    if (status == ASSENT_OK && !config->development)
+        status = development_files_check_absent(config->data, err, err_size);
     if (status == ASSENT_OK)
         status = lock_directory(node, err, err_size);
     if (status == ASSENT_OK)
@@ -498,6 +503,8 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
         node_unwind(node);
         return status;
     }
+    if (config->development)
+        node->development = development_open(node);
     rpc_serve(node->rpc);
     seata_serve(node->seata);
     grpc_serve(node->grpc);

@@ -16,6 +16,7 @@
 #include "node/api/http/stream.h"
 #include "node/capacity.h"
 #include "node/exhaustion.h"
+#include "node/leader/development/development.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/resources/binder.h"
@@ -241,6 +242,8 @@ static void app_role(void *data, enum raftlog_role role, uint64_t term, uint64_t
               (unsigned long long)term, (unsigned long long)leader, ready);
     if (role == RAFTLOG_LEADER && ready && !node->settled)
         count_outage(node);
+    if (role == RAFTLOG_LEADER && ready && !node->settled && node->config->development) /* it may have skipped */
+        raftlog_set_wall_lead(node->log, MAX(sm_wall_us(node->sm) - node_now_us(), 0));
     if (role == RAFTLOG_LEADER ? ready : leader != 0)
         node->settled = true;
     upgrade_role(&node->upgrade);
@@ -403,6 +406,12 @@ static void count_call(void *data, struct assent_bytes xid, struct assent_bytes 
     outcomes_count_call(node->outcomes, labels, outcome, took_us);
 }
 
+static void record_message(void *data, const struct sm_work *work)
+{
+    const struct node *node = data;
+    development_record_message(node->development, work);
+}
+
 static void *manager_start(void *data, const struct sm_work *work, uint32_t timeout_ms,
                            executor_manager_cb cb, void *call)
 {
@@ -460,6 +469,7 @@ struct executor_config node_app_executor(struct node *node)
         .heuristic = heuristic_found,
         .called = c->spans_url != NULL ? call_ended : NULL,
         .count_call = count_call,
+        .sending = c->development ? record_message : NULL,
         .get_mark = get_mark,
         .span_sample = (uint32_t)c->spans_sample,
         .now_us = elapsed_us,

@@ -18,6 +18,7 @@
 #include "node/leader/archived_ends.h"
 #include "node/leader/checks/proposal.h"
 #include "node/leader/checks/throttle.h"
+#include "node/leader/development/development.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
@@ -201,6 +202,8 @@ static void on_log_closed(void *data)
 {
     struct node *node = data;
     node->log = NULL;
+    development_close(node->development);
+    node->development = NULL;
     close_databases(node);
     read_gate_turn(node->reads); /* who waits is told */
     forward_abandon(node->forward, true);

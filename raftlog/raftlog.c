@@ -65,6 +65,16 @@ void raftlog_time_from(struct raftlog *log, int64_t time_us)
     stamp_follow(&log->stamp, time_us, log_now_us());
 }
 
+void raftlog_set_wall_lead(struct raftlog *log, int64_t lead_us)
+{
+    log->wall_lead_us = lead_us;
+}
+
+int64_t raftlog_get_wall_lead_us(const struct raftlog *log)
+{
+    return log->wall_lead_us;
+}
+
 void log_event(struct raftlog *log, int level, const char *event, const char *format, ...)
 {
     char details[768];

@@ -216,6 +216,10 @@ int64_t raftlog_time_us(const struct raftlog *log);
  * elapsed time goes on from there. */
 void raftlog_time_from(struct raftlog *log, int64_t time_us);
 
+/* For a development node: the wall time of its entries is so far ahead of this machine's clock. */
+void raftlog_set_wall_lead(struct raftlog *log, int64_t lead_us);
+int64_t raftlog_get_wall_lead_us(const struct raftlog *log);
+
 /* ---- linearizable reads (ReadIndex, Raft dissertation 6.4) ---- */
 
 struct raftlog_read;

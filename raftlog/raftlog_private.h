@@ -252,6 +252,7 @@ struct raftlog {
     struct stall stall;
     struct stamp stamp;
     bool stamp_own;        /* it began at our wall clock, and no entry of the cluster is applied yet */
+    int64_t wall_lead_us;  /* see raftlog_set_wall_lead() */
     int64_t wall_apart_us; /* wall clock minus monotonic clock, when it was last looked at */
     bool stepped;          /* the wall clock was set since the look before */
     uint64_t skew_event_ms;

@@ -262,7 +262,7 @@ static bool submit_some(struct raftlog *log)
     size_t byte = 0;
     /* Wall time first: otherwise a pause between the two readings would look like a clock that was set
      * forward, and would move the times that are shown.  A clock that is slightly behind is ignored. */
-    const int64_t wall_us = log->level >= WALL_LEVEL ? log_wall_us() : 0;
+    const int64_t wall_us = log->level >= WALL_LEVEL ? log_wall_us() + log->wall_lead_us : 0;
     const struct batch_time time = {log_stamp_us(log), wall_us};
     int rv = 0;
     while (at < p->n && n < SUBMIT_ENTRIES_MAX && rv == 0) {

@@ -20,6 +20,7 @@ add_library(assent_statemachine STATIC
     shared/usage.c
     shared/wall.c
     admin/call_limits.c
+    admin/development.c
     admin/hooks.c
     admin/level.c
     admin/pauses.c

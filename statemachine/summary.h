@@ -27,8 +27,9 @@ struct sm_sample {
 struct sm_summary {
     uint64_t index; /* of the last entry that it includes */
     uint64_t size, digest;
-    uint32_t level; /* feature level */
-    char time[64];  /* of the last command, in ISO 8601 */
+    uint32_t level;      /* feature level */
+    char time[64];       /* of the last command, in ISO 8601 */
+    bool is_development; /* see development.h */
     uint64_t rows;
     uint64_t transactions;
     uint64_t counted_transactions; /* by the state's own counters: more means that rows are missing */

@@ -40,6 +40,7 @@ struct config {
     struct config_list http, rpc, http_origin;
     char *host, *http_advertise, *rpc_advertise, *log_format, *log_level;
     bool insecure, join, count_outages;
+    bool development; /* no option: `assentd dev` sets it */
     struct config_list branch_secret, simulate;
     struct config_list call_allow, call_deny, call_proxy_bypass;
     char *call_proxy;

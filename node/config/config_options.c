@@ -350,6 +350,7 @@ void config_help(FILE *out)
 {
     fputs("assentd: a node of the assent transaction coordinator and clock service\n\n"
           "  assentd --id 1 --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,... [OPTION...]\n"
+          "  assentd dev                 run one node for development; it has --help\n"
           "  assentd check [OPTION...]   test the options and their files, and exit\n"
           "  assentd recover --help      recover from the permanent loss of a majority\n"
           "  assentd restore --help      create a data directory from a backup\n"

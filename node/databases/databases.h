@@ -80,6 +80,7 @@ struct databases_answer {
     bool more;
     uint32_t done; /* of databases_run(): so many statements have succeeded, also when it failed */
     bool no_table; /* of databases_read(): it failed because a table does not exist */
+    bool is_other_database; /* of outbox_table_run(): the table's database has been replaced */
     bool bad_text; /* of outbox_table_run(): it failed because a value cannot be converted to UTF-8 */
 };
 typedef void (*databases_cb)(void *data, const struct databases_answer *answer);

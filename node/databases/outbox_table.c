@@ -205,6 +205,10 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "parent_branch = case when coalesce({7}, '-') <> '' then parent_branch end "
         "where xid = {0} and concat(state) = 'parked'")},
     [OUTBOX_SKIP] = {COUNTED("delete from {table} where xid = {0} and concat(state) = 'parked'")},
+    [OUTBOX_EMPTY] = {
+        "set local synchronous_commit = off; delete from {table} where exists (" MAY_DRAIN(OWN_ROW) "); "
+        "delete from " STAMPS " s where not exists (select 1 from {table} o where o.xid = s.xid)",
+        "delete from {table} where exists (" MAY_DRAIN(OWN_ROW) ")"},
     /* clang-format on */
 };
 
@@ -370,6 +374,7 @@ static void begin_statement(struct databases_request *r, const struct conn_answe
 {
     assert(a == NULL);
     if (!r->call.inspects && !bytes_equal(r->call.payload, bytes_of(r->slot->found.identity))) {
+        r->answer.is_other_database = true;
         task_say(r, "the resource %s leads to another database than the one that has the outbox",
                  r->pool->name);
         task_end(r, SM_OUTCOME_ERROR);

@@ -55,6 +55,7 @@ enum outbox_statement {
     OUTBOX_RETRY_ALL,
     OUTBOX_CORRECT, /* xid, then url, key, payload, headers, options, step options, parent; NULL: it stays */
     OUTBOX_SKIP,    /* xid */
+    OUTBOX_EMPTY,   /* deletes all rows, if the cluster may drain the table */
     OUTBOX_STATEMENT_NR
 };
 

@@ -145,6 +145,9 @@ struct executor_config {
     /* Optional: any call has ended.  `xid` is as stored; the texts are borrowed. */
     void (*count_call)(void *data, struct assent_bytes xid, struct assent_bytes business_type,
                        struct assent_bytes host, enum sm_outcome outcome, int64_t took_us);
+    /* Of a development node: the first attempt of a message, or of a saga's step at a broker, begins.  With
+     * it, a broker that is not registered accepts everything. */
+    void (*sending)(void *data, const struct sm_work *work);
     /* Optional: the value of the header Assent-Caller, which every HTTP and gRPC call carries. */
     const char *(*get_mark)(void *data);
     uint32_t span_sample; /* percent of the transactions that came without a traceparent */

@@ -145,8 +145,14 @@ const char *broker_call(struct call *c, const struct sm_work *work, uint32_t tim
     struct sm_resource resource;
     if (config->publish == NULL || !broker_url_parse(work->url, &message.url))
         return "this process cannot publish there";
-    if (!sm_resource(config->sm, message.url.resource, &resource) ||
-        !bytes_equal(resource.kind, message.url.kind)) {
+    c->awaits_consumer = message.is_step;
+    c->keeps_result = work->keep_result && !message.is_step;
+    const bool is_registered = sm_resource(config->sm, message.url.resource, &resource);
+    if (!is_registered && config->sending != NULL) {
+        on_published(c, &(struct broker_response){.outcome = BROKER_ACKNOWLEDGED, .text = ""});
+        return NULL;
+    }
+    if (!is_registered || !bytes_equal(resource.kind, message.url.kind)) {
         snprintf(why, why_size, "there is no %.*s resource %.*s", (int)message.url.kind.size,
                  (const char *)message.url.kind.base, (int)message.url.resource.size,
                  (const char *)message.url.resource.base);
@@ -158,8 +164,6 @@ const char *broker_call(struct call *c, const struct sm_work *work, uint32_t tim
     const char *cause = "";
     native.style = SM_STYLE_NATIVE;
     native.protocol = SM_PROTOCOL_HTTP;
-    c->awaits_consumer = message.is_step;
-    c->keeps_result = work->keep_result && !message.is_step;
     const struct call_form_options options = message.is_step
                                                  ? call_make_form_options(c->ex, work)
                                                  : (struct call_form_options){.seal = config->seal};

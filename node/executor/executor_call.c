@@ -542,6 +542,9 @@ static const char *any_call(struct call *c, const struct sm_work *work, char buf
     const char *why = buffer;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
+    if (c->ex->config.sending != NULL && work->attempt == 0 &&
+        (broker_url_is(work->url) || (work->op == SM_OP_ACTION && bytes_equal(work->mode, bytes_of("MESSAGE")))))
+        c->ex->config.sending(c->ex->config.data, work);
     if (call_unseal(c->ex->config.seal, ns, &open.payload, room, buffer, WHY_BYTES))
         why = database_url(open.url) || manager_url(open.url) || broker_url_is(open.url)
                   ? resource_call(c, &open, buffer)

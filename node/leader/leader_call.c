@@ -8,6 +8,7 @@
 #include "common/codec/command.h"
 #include "node/databases/prune.h"
 #include "node/executor/simulate.h"
+#include "node/leader/development/development.h"
 #include "node/leader/leader_call_private.h"
 #include "node/leader/outbox/call.h"
 #include "node/replica/context.h"
@@ -78,6 +79,11 @@ static const struct field rules_fields[] = {
     [FAULTS_NODE] = NODE,
     [FAULTS_RULES] = {"rules", FIELD_LIST, FIELD_REQUIRED | FIELD_NAME, SIMULATE_RULES_MAX},
     {0}};
+static const struct field idle_fields[] = {{"timeoutMs", FIELD_UINT, 0, DEVELOPMENT_TIMEOUT_MS_MAX}, {0}};
+static const struct field skip_fields[] = {
+    {"ms", FIELD_UINT, FIELD_REQUIRED, DEVELOPMENT_SKIP_MS_MAX},
+    {"timeoutMs", FIELD_UINT, 0, DEVELOPMENT_TIMEOUT_MS_MAX},
+    {0}};
 
 #define FOR(role)     {ROLE_##role, REACH_NAMESPACE}
 #define FOR_ALL(role) {ROLE_##role, REACH_CLUSTER}
@@ -137,6 +143,10 @@ static const struct leader_call_type types[] = {
         {call_start_outbox_table, FOR(OPERATOR), outbox_correct_fields, SCOPED, "outbox_correct"},
     [SPECIAL_OUTBOX_SKIP] =
         {call_start_outbox_table, FOR(OPERATOR), outbox_skip_fields, SCOPED, "outbox_skip"},
+    [SPECIAL_DEV_IDLE] = {development_start_job, FOR_ANY(CLIENT), idle_fields, ANY_NODE},
+    [SPECIAL_DEV_SKIP] = {development_start_job, FOR_ANY(CLIENT), skip_fields, ANY_NODE},
+    [SPECIAL_DEV_MESSAGES] = {development_start_job, FOR_ANY(CLIENT), NULL, ANY_NODE},
+    [SPECIAL_DEV_RESET] = {development_start_job, FOR_ANY(CLIENT), NULL, ANY_NODE},
 };
 /* clang-format on */
 static_assert(sizeof types / sizeof types[0] <= SPECIAL_LIMIT, "local routes have the higher numbers");

@@ -296,6 +296,10 @@ static int restore_file(const struct restore_options *o, struct config *c, struc
     }
     if (status == ASSENT_OK)
         status = backup_examine(r->file, &r->snapshot, &r->offset, summary, err, err_size);
+    if (status == ASSENT_OK && summary->is_development) {
+        snprintf(err, err_size, "it is the backup of a development node, whose clock may have been skipped");
+        status = ASSENT_CONFLICT;
+    }
     if (status == ASSENT_OK && !backup_check_completeness(summary, err, err_size))
         fprintf(stderr, "assentd: warning: %s\n", err); /* there may be no better one */
     if (status == ASSENT_OK)

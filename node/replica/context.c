@@ -13,6 +13,11 @@ int64_t node_now_us(void)
     return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
+int64_t node_wall_us(const struct node *node)
+{
+    return node_now_us() + (node->log != NULL ? raftlog_get_wall_lead_us(node->log) : 0);
+}
+
 int64_t node_elapsed_us(const struct node *node)
 {
     return node->log != NULL ? raftlog_time_us(node->log) : 0;

@@ -41,6 +41,7 @@ struct clients;
 struct comparison;
 struct brokers;
 struct databases;
+struct development;
 struct dtm;
 struct dtm_registry;
 struct executor;
@@ -135,6 +136,7 @@ struct node {
     struct failover_checks *failover_checks;
     bool expects_failover_check; /* one runs, or a database is away; the archive then settles nothing */
     struct relay *relay;
+    struct development *development; /* NULL unless this is a development node */
     struct archive_writer *archive_writer;
     struct outcomes *outcomes;
     struct comparison *comparison;
@@ -179,6 +181,8 @@ void node_wake(struct node *node);
 
 /* Microseconds since 1970 by this machine's clock: for people, never for a limit. */
 int64_t node_now_us(void);
+/* The same on the scale of the state's wall times, which includes what a development node has skipped. */
+int64_t node_wall_us(const struct node *node);
 /* The elapsed time of the cluster, by which everything in the state is due. */
 int64_t node_elapsed_us(const struct node *node);
 

@@ -89,3 +89,9 @@ void node_arm_due(struct node *node)
     else
         uv_timer_start(&node->due_timer, on_due, wait_us > 0 ? (uint64_t)wait_us / 1000 + 1 : 0, 0);
 }
+
+void node_rearm_due(struct node *node)
+{
+    node->due_us = 0;
+    node_arm_due(node);
+}

@@ -1,13 +1,18 @@
 /* What a build for tests may ask of the cluster: that nothing happens by the passing of time
- * alone, and that everything about transactions is forgotten.  Only the hooks of such a build
- * propose these commands; every door refuses them, and every build applies them alike. */
+ * alone, and that everything about transactions is forgotten.  Only the hooks of such a build and a
+ * development node propose these commands; every door refuses them, and every build applies them alike. */
 #include <stdlib.h>
 
+#include "common/codec/commands/test_wipe.h"
 #include "statemachine/admin/hooks.h"
+#include "statemachine/development.h"
 #include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/txn.h"
+#include "statemachine/transactions/unverified.h"
 
 /* META: there while polling is off. */
 static const char polling_off[] = "test_polling_off";
@@ -86,6 +91,22 @@ static void table_empty(struct store_txn *store, enum store_table table)
     }
 }
 
+/* See statemachine/development.h. */
+static void reset_development(struct apply *a)
+{
+    struct store_key from = {.size = 0};
+    for (struct timer_row timer; timer_find_next(a->txn, &from, &timer);) {
+        if (timer.kind == TIMER_DISCARDS || timer.kind == TIMER_REPLY)
+            timer_clear(a->txn, timer.due_us, timer.kind, key_bytes(&timer.id));
+        if (timer.kind == TIMER_DISCARDS)
+            discards_expire(a, key_bytes(&timer.id));
+    }
+    unverified_remove_all(a->txn);
+    session_forget_keys(a);
+    settings_save(a->txn, &(struct settings){SM_DEVELOPMENT_RETENTION_MS, SM_DEVELOPMENT_RETENTION_MS});
+    store_put(a->txn, STORE_META, bytes_of(SM_DEVELOPMENT_KEY), bytes_of(""));
+}
+
 /* All at once, for half a transaction is none: meant for what a run of tests leaves behind.  A
  * call under way is reported to a transaction that is not there, which is refused.  Freezes
  * belong to transactions and go too; fencing tokens stay above those that were given. */
@@ -95,8 +116,12 @@ int test_wipe(struct apply *a)
                                               STORE_FREEZES, STORE_TOPICS,   STORE_STATISTICS};
     uint64_t transactions = store_count(a->txn, STORE_TXNS);
     timers_remove(a->txn);
+    const bool is_reset = arg_bool(a->command, TEST_WIPE_DEVELOPMENT, false);
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)
-        table_empty(a->txn, tables[i]);
+        if (!is_reset || tables[i] != STORE_TOPICS) /* an application subscribes once, at its start */
+            table_empty(a->txn, tables[i]);
+    if (is_reset)
+        reset_development(a);
     codec_map(a->out, 1);
     codec_pair_uint(a->out, "transactions", transactions);
     return ASSENT_OK;

@@ -6,6 +6,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/codec/level.h"
+#include "statemachine/development.h"
 #include "statemachine/identities/identity.h"
 #include "statemachine/restore_state.h"
 #include "statemachine/shared/wall.h"
@@ -114,6 +115,7 @@ static void describe_row(struct sm_summary *out, enum store_table table, struct 
                          struct assent_bytes value)
 {
     struct assent_bytes name;
+    out->is_development |= table == STORE_META && bytes_equal(key, bytes_of(SM_DEVELOPMENT_KEY));
     out->lamport_clocks += table == STORE_LAMPORT;
     out->versioned_objects += table == STORE_VERSIONS;
     if (table == STORE_SEQUENCES)

@@ -495,6 +495,13 @@ static void forget(struct apply *a, int64_t time_us, struct assent_bytes name)
 /* One timer serves all keys: they end in the order in which they came.  Its id says nothing. */
 static const struct assent_bytes keys_id = {(const uint8_t *)"keys", 4};
 
+void session_forget_keys(struct apply *a)
+{
+    struct store_key name;
+    for (int64_t time_us; a->sessions->keys > 0 && oldest(a, &time_us, &name);)
+        forget(a, time_us, key_bytes(&name));
+}
+
 void reply_expire(struct apply *a, struct assent_bytes id)
 {
     (void)id;

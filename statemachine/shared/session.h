@@ -54,6 +54,9 @@ bool session_has_reply(struct store_txn *txn, const struct command_session *s);
 /* After the execution: keep the reply. */
 void session_store(struct apply *a, struct assent_bytes reply);
 
+/* Forget all Idempotency-Keys. */
+void session_forget_keys(struct apply *a);
+
 /* ---- Idempotency-Keys that move to another cluster ---- */
 
 /* The position of the time in a key's row. */

@@ -206,3 +206,16 @@ bool sm_list_restored(struct sm *sm, struct sm_restored_page *page)
     }
     return true;
 }
+
+void unverified_remove_all(struct store_txn *store)
+{
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    store_cursor_open_prefix(&cursor, store, STORE_META, bytes_of(PENDING_PREFIX));
+    while (store_cursor_seek(&cursor, bytes_of(PENDING_PREFIX), &key, NULL)) {
+        struct store_key gone = {.size = 0};
+        key_tail(&gone, key);
+        store_del(store, STORE_META, key_bytes(&gone));
+    }
+    store_cursor_close(&cursor);
+}

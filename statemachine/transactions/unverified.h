@@ -27,5 +27,7 @@ bool unverified_flag_end(struct apply *a, struct assent_bytes xid, struct txn *t
  * one, and then the archive's end proves nothing. */
 void unverified_note_acknowledgement(struct apply *a, struct assent_bytes xid, const struct txn *t,
                                      bool reports_work);
+/* All transactions have been wiped. */
+void unverified_remove_all(struct store_txn *store);
 
 #endif /* STATEMACHINE_UNVERIFIED_H */

@@ -16,7 +16,7 @@ from node import PATIENCE_S, fetch, one_node, until
 
 # What takes a registered database, or a second node that runs: their errors are in the document too.
 REFUSED = {
-    "postFaults", "postNamespaceImport",
+    "postFaults", "postNamespaceImport", "postDevIdle", "postDevSkip", "getDevMessages", "postDevReset",
     "postResourceResourceTest", "getResourceResourcePrepared", "getResourceResourceAt", "postResourceResourceAtEnrol",
     "postResourceResourceAtDrop", "postClusterMembersIdPromote", "postClusterMembersIdDemote", "postClusterTransfer",
     "getResourceResourceAtTables", "postResourceResourceAtRelease", "postResourceResourcePrune",
@@ -130,6 +130,10 @@ def transactions(c, url):
     c.getClusterCapacity()
     c.getFaults()
     c.postFaults(rules=["fault=refuse"], expect=(403,))
+    c.postDevIdle(expect=(409,))
+    c.postDevSkip(ms=1, expect=(409,))
+    c.getDevMessages(expect=(409,))
+    c.postDevReset(expect=(409,))
     c.getSettings()
     c.postSettings(retentionMs=3600000, **why)
     c.postCallLimits(prefix="https://pay.example/charge", concurrency=20, ratePerSecond=100, **why)

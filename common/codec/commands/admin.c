@@ -1,5 +1,6 @@
 /* The field tables of the rows in admin.h. */
 #include "common/codec/commands/admin.h"
+#include "common/codec/commands/test_wipe.h"
 
 #include "common/codec/commands/fields.h"
 #include "common/codec/values.h"
@@ -195,7 +196,8 @@ static const struct field query_identities_fields[] = {
 };
 static const struct field tick_fields[] = {END};
 static const struct field session_close_fields[] = {END};
-static const struct field test_wipe_fields[] = {END};
+static const struct field test_wipe_fields[] = {
+    [TEST_WIPE_DEVELOPMENT] = BOOL("development", SINCE(LEVEL_PROCESSES)), END};
 static const struct field query_settings_fields[] = {END};
 static const struct field query_call_limits_fields[] = {END};
 

@@ -192,7 +192,8 @@ static int read_by_door(struct request *r, const struct request_input *input, co
     struct arguments *a = r->tools.arguments;
     if (!serves_it(input->serves, SERVES_DTM, a->why, sizeof a->why))
         return ASSENT_NO_ROUTE;
-    if (input->foreign != NULL && (!is_safe(input->method) || door->changes(path)))
+    if (input->foreign != NULL &&
+        (!is_safe(input->method) || door->changes(path) || r->node->config->development))
         return forbid(a, input->foreign);
     const struct need login = {door->open(path) ? ROLE_PUBLIC : ROLE_VIEWER, REACH_ANY};
     int denied = principal_may(&r->principal, login, nothing, a->why, sizeof a->why);
@@ -227,7 +228,7 @@ int request_decode(struct request *r, const struct request_input *input)
         snprintf(a->why, sizeof a->why, "this address (--dtm-http) serves the paths of DTM only");
         return ASSENT_NO_ROUTE;
     }
-    if (input->foreign != NULL && !is_safe(input->method))
+    if (input->foreign != NULL && (!is_safe(input->method) || r->node->config->development))
         return forbid(a, input->foreign);
     int status = route_find(input->method, path, &match);
     r->route = match.route;

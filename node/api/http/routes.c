@@ -288,6 +288,10 @@ SHAPE(one_wait, "Wait", TEXT("xid"), TEXT("branch"), WORD("reason", WAIT_CALL_RE
 SHAPE(waits, "Waits", LIST("waits", one_wait));
 SHAPE(fault_rule, "FaultRule", TEXT("rule"), UINT("fired"));
 SHAPE(faults, "Faults", UINT("node"), BOOL("allowed"), LIST("rules", fault_rule));
+SHAPE(dev_clock, "DevelopmentClock", UINT("nowMs"));
+SHAPE(sent_message, "SentMessage", TEXT("xid"), TEXT("url"), OR_NULL(TEXT, "key"), JSON("payload"),
+      {"headers", ANSWER_TEXTS}, MAYBE(TEXT, "keyBase64"), MAYBE(TEXT, "payloadBase64"));
+SHAPE(sent_messages, "SentMessages", LIST("messages", sent_message));
 SHAPE(prepared, "PreparedBranches", TEXT("resource"), LIST("prepared", prepared_branch), BOOL("more"));
 SHAPE(table, "TableChanged", TEXT("resource"), TEXT("table"));
 SHAPE(rows_released, "RowsReleased", TEXT("resource"), TEXT("preparedId"));
@@ -681,6 +685,16 @@ const struct route routes[] = {
      "List the rules for simulated faults of a node, or the leader."},
     {"POST", "/faults", ROUTE_LEADER, SPECIAL_FAULTS_PUT, &faults,
      "Replace the rules for simulated faults of a node, or the leader."},
+
+    /* the development node */
+    {"POST", "/dev/idle", ROUTE_LEADER, SPECIAL_DEV_IDLE, &dev_clock,
+     "Development node: wait until no work is due or in flight."},
+    {"POST", "/dev/skip", ROUTE_LEADER, SPECIAL_DEV_SKIP, &dev_clock,
+     "Development node: let time pass, and do the work that falls due."},
+    {"GET", "/dev/messages", ROUTE_LEADER, SPECIAL_DEV_MESSAGES, &sent_messages,
+     "Development node: list the messages that were sent."},
+    {"POST", "/dev/reset", ROUTE_LEADER, SPECIAL_DEV_RESET, &dev_clock,
+     "Development node: delete all transactions and messages, and return to the real time."},
 
     /* freezes */
     {"POST", "/freeze", ROUTE_COMMAND, COMMAND_FREEZE, &freeze,

@@ -34,7 +34,8 @@ static void on_timer(uv_timer_t *timer)
     const uint64_t now_ms = get_now_ms(relay);
     for (struct relay_table *t = LIST_FIRST(&relay->tables), *next; t != NULL; t = next) {
         next = LIST_NEXT(t, link);
-        if (!t->running && t->due_ms <= now_ms) {
+        if (!t->running && !relay->paused && t->due_ms <= now_ms) {
+            t->rounds++;
             t->running = t->idle = true;
             t->more = t->woken = false;
             (t->found ? search_adopt_table : round_start)(t);
@@ -59,7 +60,7 @@ void relay_schedule(struct relay *relay)
     const struct relay_table *t;
     const struct relay_job *job;
     LIST_FOREACH (t, &relay->tables, link)
-        due_ms = t->running ? due_ms : MIN(due_ms, t->due_ms);
+        due_ms = t->running || relay->paused ? due_ms : MIN(due_ms, t->due_ms);
     LIST_FOREACH (job, &relay->jobs, link)
         due_ms = job->resume_ms == 0 ? due_ms : MIN(due_ms, job->resume_ms);
     if (due_ms != UINT64_MAX)

@@ -24,6 +24,7 @@
  *     unread.c   requests wait for a row that is not a transaction yet
  *     removal.c  the removal of a resource retires its tables
  *     search.c   the tables that a restore has forgotten
+ *     testing.c  scans and pauses for a development node
  *
  * All on the loop thread. */
 #ifndef NODE_LEADER_OUTBOX_RELAY_H
@@ -64,7 +65,7 @@ struct relay {
     struct node *node;
     relay_encode_fn encode;
     uv_timer_t timer;
-    bool leads, closed;
+    bool leads, closed, paused;
     uint64_t term;
     LIST_HEAD(, relay_table) tables;
     LIST_HEAD(, relay_job) jobs;

@@ -39,6 +39,13 @@ struct relay_floor {
     bool is_unavailable;
 };
 
+/* A table's part in relay_begin_scan(). */
+struct relay_table_scan {
+    bool is_wanted, is_running;
+    bool had_changes, was_busy;
+    uint64_t rounds; /* of the table, before the one that it waits for */
+};
+
 /* A table that this leader drains. */
 struct relay_table {
     LIST_ENTRY(relay_table) link;
@@ -64,6 +71,8 @@ struct relay_table {
     uint32_t fetch_rows, fetching;                             /* at most; in the present OUTBOX_FETCH */
     char first_xid[sizeof((struct outbox_change *)NULL)->xid]; /* of these */
     struct relay_floor floor;
+    struct relay_table_scan scan;
+    uint64_t rounds;                   /* that have begun */
     struct resource_call adoption;     /* of a found one */
     int64_t swept[RELAY_SWEPT_STATES]; /* the positions after which the sweep goes on */
     uint32_t quick_passes;             /* over the submitted rows, before the sweep slows down again */

@@ -8,6 +8,7 @@
 
 #include "statemachine/resources/owner.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/development_mark.h"
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/restores.h"
 #include "statemachine/shared/settings.h"
@@ -48,6 +49,13 @@ static uint64_t hash_numbers(uint64_t a, uint64_t b, uint64_t c)
     return XXH3_64bits(numbers, sizeof numbers);
 }
 
+/* A development node takes over the tables of an earlier one, and never those of a cluster, whose tag is
+ * shorter. */
+static uint64_t load_cluster_tag(struct store_txn *store)
+{
+    return development_is_marked(store) ? UINT64_MAX : resources_tag(store);
+}
+
 static void decode_outbox(struct store_txn *store, struct assent_bytes key, struct assent_bytes row,
                           struct sm_outbox *out)
 {
@@ -61,7 +69,7 @@ static void decode_outbox(struct store_txn *store, struct assent_bytes key, stru
     assert(format == ROW_FORMAT);
     const uint64_t token = row_take_u64(&row);
     copy_text(out->identity, sizeof out->identity, row_take_bytes(&row));
-    out->cluster = resources_tag(store);
+    out->cluster = load_cluster_tag(store);
     out->restored_us = restores_find_latest_wall_us(store);
     const uint64_t owner = hash_numbers(names_load(store).draw, token, (uint64_t)out->restored_us);
     const uint64_t prefix =
@@ -225,7 +233,7 @@ bool sm_outbox_find(struct sm *sm, struct assent_bytes ns, struct assent_bytes r
 void sm_outbox_plan(struct sm *sm, const char *identity, struct sm_outbox *outbox)
 {
     copy_text(outbox->identity, sizeof outbox->identity, bytes_of(identity));
-    outbox->cluster = resources_tag(sm_read(sm));
+    outbox->cluster = load_cluster_tag(sm_read(sm));
     outbox->restored_us = restores_find_latest_wall_us(sm_read(sm));
 }
 

@@ -1,0 +1,26 @@
+/* The state of a development node, which `assentd dev` runs.
+ *
+ * COMMAND_TEST_WIPE with TEST_WIPE_DEVELOPMENT removes all transactions and idempotency keys, sets the
+ * retention to a hundred years, and marks the state for good.  Two rules then differ: messages and sagas may
+ * name a broker that is not registered, and outbox tables belong to all development nodes alike.
+ *
+ *   META  "development" -> nothing
+ *
+ * A move does not take the mark along, and a backup that has it cannot be restored. */
+#ifndef STATEMACHINE_DEVELOPMENT_H
+#define STATEMACHINE_DEVELOPMENT_H
+
+#include "statemachine/statemachine.h"
+
+#define SM_DEVELOPMENT_KEY "development"
+
+static constexpr uint64_t SM_DEVELOPMENT_RETENTION_MS = UINT64_C(100) * 365 * 24 * 3600 * 1000;
+
+bool sm_is_development(struct sm *sm);
+/* The elapsed time of the next call or timeout, INT64_MAX if there is none.  Timers that only remove what
+ * has expired do not count. */
+int64_t sm_find_deadline_us(struct sm *sm);
+/* Does a transaction wait for the conclusion of its caller? */
+bool sm_awaits_conclusion(struct sm *sm);
+
+#endif /* STATEMACHINE_DEVELOPMENT_H */
