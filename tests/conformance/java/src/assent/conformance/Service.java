@@ -8,6 +8,7 @@ import assent.client.Step;
 import assent.conformance.Journal.Entry;
 import assent.spring.Outbox;
 import assent.spring.steps.CurrentTransaction;
+import assent.spring.steps.ProcessStatus;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.MissingNode;
@@ -19,6 +20,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
@@ -40,7 +42,7 @@ import org.springframework.web.client.RestClient;
 
 /** The service of the conformance suite, whose README.md specifies it. */
 @EnableAutoConfiguration
-@Import({Journal.class, SecondPass.class})
+@Import({Journal.class, ScriptProcess.class, SecondPass.class})
 @RestController
 class Service {
     private static final System.Logger LOG = System.getLogger("service");
@@ -53,14 +55,19 @@ class Service {
     private final Guard receiver;
     private final Outbox outbox;
     private final CurrentTransaction current;
+    private final ScriptProcess process;
     private final RestClient http;
     private final Set<String> seenKeys = ConcurrentHashMap.newKeySet();
 
     record Message(String id, Map<String, String> headers, String body, JsonNode actions, long keepSeconds) {
     }
 
+    record Progress(String status, List<String> result, int position) {
+    }
+
     Service(Journal journal, JdbcTemplate sql, TransactionTemplate transaction, AssentClient client, RestClient.Builder http,
-            Outbox outbox, CurrentTransaction current) {
+            Outbox outbox, CurrentTransaction current, ScriptProcess process) {
+        this.process = process;
         this.journal = journal;
         this.sql = sql;
         this.transaction = transaction;
@@ -119,6 +126,21 @@ class Service {
         }
     }
 
+    @PostMapping("/process")
+    ResponseEntity<Object> controlProcess(@RequestBody JsonNode command) {
+        try {
+            if (!command.path("do").asText().equals("status")) {
+                process.runCommand(command.path("do").asText(), command);
+                return ResponseEntity.ok(Map.of());
+            }
+            ProcessStatus<List<String>> status =
+                    process.status(command.path("xid").asText(), Duration.ofMillis(command.path("waitMs").asLong()));
+            return ResponseEntity.ok(new Progress(status.status(), status.result(), status.journal().size()));
+        } catch (RuntimeException e) {
+            return ResponseEntity.unprocessableEntity().body(Map.of("error", e.toString()));
+        }
+    }
+
     @PostMapping("/consume")
     void consume(@RequestBody Message message) throws SQLException {
         Guard consumer = message.keepSeconds > 0 ? guard.keepMessages(Duration.ofSeconds(message.keepSeconds)) : guard;
@@ -152,7 +174,7 @@ class Service {
         }, (connection, step) -> journal.record(step.payload().path("id").asText(), "compensation"));
     }
 
-    private void runActions(JsonNode actions) {
+    void runActions(JsonNode actions) {
         for (JsonNode action : actions) {
             try {
                 runAction(action);
@@ -189,6 +211,9 @@ class Service {
                 connection.commit();
                 return null;
             });
+            case "process-start", "process-signal", "process-cancel" ->
+                    process.runCommand(action.path("do").asText().substring("process-".length()), action);
+            case "refuse" -> throw new Guard.Refusal("the action refuses");
             default -> throw new IllegalStateException("the action fails");
         }
     }

@@ -69,6 +69,19 @@ final class OutboxMessage {
         headersJson = null;
     }
 
+    /** {@code request} is the body of {@code POST /process/VERB}. */
+    OutboxMessage(String verb, String id, String request) {
+        sagaXid = null;
+        isIndependent = false;
+        parent = null;
+        url = "process:" + verb;
+        json = request;
+        fields = Map.of();
+        bytes = null;
+        orderingKey = "process:" + id;
+        headersJson = null;
+    }
+
     OutboxMessage(Object key, Step step, Function<Object, String> jsonWriter) {
         sagaXid = null;
         fields = new LinkedHashMap<>(step.fields);

@@ -91,10 +91,27 @@ public final class OutboxWriter {
             write(connection, new OutboxMessage(saga, client.senderKeys));
         }
 
-        private String write(Connection connection, OutboxMessage message) throws SQLException {
+        /** Not part of the API. Has {@code POST /process/VERB} applied if and only if the open transaction commits. */
+        public void writeProcessRow(Connection connection, String verb, String id, String request) throws SQLException {
+            requireTransaction(connection);
+            Call call = WaitingMessages.findUndecidedCall(connection);
+            if (call != null && call.mayBeRefused()) {
+                throw new AssentException("UNSUPPORTED", "a step cannot " + verb + " a process, because its compensation could "
+                        + "not undo that. Do it in the transaction that calls the step", null);
+            }
+            lastConnection = connection;
+            ordered = true;
+            sendRow(connection, new OutboxMessage(verb, id, request), null, null);
+        }
+
+        private static void requireTransaction(Connection connection) throws SQLException {
             if (connection.getAutoCommit()) {
                 throw new IllegalStateException("a message needs an open transaction, but the connection is in auto-commit");
             }
+        }
+
+        private String write(Connection connection, OutboxMessage message) throws SQLException {
+            requireTransaction(connection);
             Call cancel = message.isIndependent ? null
                     : WaitingMessages.findCancelOfSender(connection, GuardRows.isPostgresql(connection));
             if (cancel != null && message.orderingKey == null) {

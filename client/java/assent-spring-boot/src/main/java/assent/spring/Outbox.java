@@ -13,6 +13,7 @@ import assent.spring.internal.jpa.EntityManagers;
 import assent.spring.internal.outbox.OutboxCommits;
 import assent.spring.internal.outbox.OutboxEntityManagers;
 import assent.spring.internal.outbox.OutboxJson;
+import assent.spring.internal.outbox.ProcessRows;
 import com.fasterxml.jackson.databind.util.RawValue;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -41,8 +42,9 @@ import org.springframework.util.function.SingletonSupplier;
  * Sends messages from inside a Spring transaction: each is delivered if and only if that transaction commits. The
  * property {@code assent.outbox-resource} defines this bean for the primary data source. It is thread-safe.
  */
-public class Outbox implements ApplicationContextAware, SmartInitializingSingleton {
+public class Outbox implements ApplicationContextAware, SmartInitializingSingleton, ProcessRows {
     private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final String SEND = "Outbox.send()";
 
     private final OutboxWriter writer;
     private final DataSource dataSource;
@@ -94,7 +96,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     /** The same with any options of a step. With {@code independent}, it does not wait for the saga or TCC that it is sent in. */
     public String send(Object key, Step step) {
         Engine jta = Engine.findEngine(dataSource);
-        checkTransaction(jta);
+        checkTransaction(jta, SEND);
         Hooks hooks = findHooks();
         String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, step));
         hooks.scheduleLastStep(jta);
@@ -103,12 +105,24 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
     /** Runs the saga if and only if the transaction commits. Describe it with {@link AssentClient#saga}, and do not submit it. */
     public void startSaga(Saga saga) {
-        checkTransaction(Engine.findEngine(dataSource));
+        checkTransaction(Engine.findEngine(dataSource), SEND);
         Hooks hooks = findHooks();
         jdbc.execute((ConnectionCallback<Void>) proxy -> {
             hooks.batch.startSaga(unwrap(proxy), saga);
             return null;
         });
+    }
+
+    /** Not part of the API. */
+    @Override
+    public void writeProcessRow(String verb, String id, String request) {
+        checkTransaction(null, "AssentProcess." + verb + "()");
+        Hooks hooks = findHooks();
+        jdbc.execute((ConnectionCallback<Void>) proxy -> {
+            hooks.batch.writeProcessRow(unwrap(proxy), verb, id, request);
+            return null;
+        });
+        hooks.scheduleLastStep(null);
     }
 
     private String writePayload(Object payload) {
@@ -127,14 +141,14 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         return ((ConnectionProxy) proxy).getTargetConnection();
     }
 
-    private void checkTransaction(Engine jta) {
+    private void checkTransaction(Engine jta, String method) {
         if (!TransactionSynchronizationManager.isActualTransactionActive()
                 || !TransactionSynchronizationManager.isSynchronizationActive()) {
-            throw new IllegalTransactionStateException("Outbox.send() needs a transaction: call it within @Transactional. "
+            throw new IllegalTransactionStateException(method + " needs a transaction: call it within @Transactional. "
                     + "A @TransactionalEventListener has one only in the phase BEFORE_COMMIT");
         }
         if (TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
-            throw new IllegalTransactionStateException("Outbox.send() writes a row, but the transaction is read-only");
+            throw new IllegalTransactionStateException(method + " writes a row, but the transaction is read-only");
         }
         boolean isLocal = TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder
                 && LocalManagers.isManaged(holder);
@@ -145,7 +159,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         if (OutboxCommits.hasCommitted() || BootClasses.HAS_JPA && OutboxEntityManagers.hasEnded(dataSource)
                 || jta != null && !jta.isActive() && !isLocal) { // a pool of assent may also serve a local manager
             throw new IllegalTransactionStateException("the transaction has already committed, so the message could not be part "
-                    + "of it: call Outbox.send() before the commit, or in a new transaction");
+                    + "of it: call " + method + " before the commit, or in a new transaction");
         }
     }
 

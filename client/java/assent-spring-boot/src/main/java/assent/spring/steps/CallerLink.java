@@ -102,7 +102,7 @@ final class CallerLink implements TransactionSynchronization {
             follow(engine.activeTransaction());
         } else if (phase == Phase.OPEN && global == null) {
             payload = engine.rows().describeCaller();
-            begin();
+            begin(null);
             decision.transaction.setListeners(this::noteWork, () -> {
                 if (!lacksCluster()) {
                     openRow();
@@ -134,12 +134,25 @@ final class CallerLink implements TransactionSynchronization {
     }
 
     void beginStep() {
-        begin();
+        begin(null);
         try {
             connection.getMetaData(); // a lazy proxy takes its connection only now
         } catch (SQLException e) {
             throw StepScope.translate(e);
         }
+    }
+
+    /** The cluster has begun that transaction, and knows its query. */
+    void beginCall(ProcessCall call) {
+        payload = call.payload;
+        begin(call);
+        decision.transaction.setListeners(this::noteWork, this::openRow);
+        engine.rows().requireDatabase(call.database, listener.source(), connection);
+        installBarrier();
+    }
+
+    private void installBarrier() {
+        new CommitBarrier(connection, global, () -> phase == Phase.OPEN).install(listener.source());
     }
 
     private void noteWork() {
@@ -148,7 +161,7 @@ final class CallerLink implements TransactionSynchronization {
         }
         openRow();
         if (row != null && global.countCalls() == 1) {
-            new CommitBarrier(connection, global, () -> phase == Phase.OPEN).install(listener.source());
+            installBarrier();
         }
     }
 
@@ -163,14 +176,15 @@ final class CallerLink implements TransactionSynchronization {
         return engine.rows().runner().reachability.lacksCluster();
     }
 
-    /** Gives it a global transaction of its own, without a request. */
-    private void begin() {
+    /** Gives it a global transaction of its own, without a request. That is a new one unless {@code call} is given. */
+    private void begin(ProcessCall call) {
         if (!(TransactionSynchronizationManager.getResource(listener.source()) instanceof ConnectionHolder holder)) {
             throw new IllegalStateException("the transaction manager does not share its connection: give it a JpaDialect");
         }
         connection = holder.getConnection();
         checks = new ArrayList<>();
-        decision = engine.createDecision(holder.hasTimeout() ? Duration.ofMillis(holder.getTimeToLiveInMillis()) : null);
+        decision = call != null ? call : new LocalDecision(engine.client(),
+                engine.createTransaction(holder.hasTimeout() ? Duration.ofMillis(holder.getTimeToLiveInMillis()) : null));
         follow(decision.transaction);
         Optional.ofNullable(TransactionSynchronizationManager.getCurrentTransactionIsolationLevel())
                 .ifPresent(global::setIsolation);
@@ -218,8 +232,12 @@ final class CallerLink implements TransactionSynchronization {
             }
             return;
         }
-        openRow();
-        row.finish(global.countCalls()); // it precedes the delegation, so a query waits for its lock
+        if (row == null && decision instanceof ProcessCall call) { // without a step or request, there is nothing to prove
+            row = CallerRow.insert(connection, call.database.table(), global.toString(), call.branch(), call.encodeResult());
+        } else {
+            openRow();
+            row.finish(global.countCalls(), decision.encodeResult()); // before the delegation, so a query waits for its lock
+        }
         if (decision.needsRow() && decision.needsDelegation()) {
             decision.delegate(engine.rows().describeQuery(decision, payload));
             engine.rows().runner().reachability.noteResponse();

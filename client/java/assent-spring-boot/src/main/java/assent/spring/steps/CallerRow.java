@@ -8,6 +8,8 @@ import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
+import java.util.Objects;
+import java.util.stream.Stream;
 
 /**
  * The guard row by which a caller's local commit decides its transaction.
@@ -21,11 +23,12 @@ import java.util.List;
  *
  * @param table where the cluster's query looks for it, whatever schema the application has chosen since. It is
  *     unqualified only behind a router
- * @param localId PostgreSQL's id of the transaction; null in other databases
+ * @param localId PostgreSQL's id of the transaction, which is empty after {@link #insert}; null in other databases
  */
 record CallerRow(Connection connection, String table, String xid, String branch, String localId) {
     private static final String KEY = " where xid = ? and branch = ?";
     private static final String COLUMNS = " (xid, branch, state, token) ";
+    private static final String RESULT_COLUMNS = " (xid, branch, state, token, result) ";
     private static final String LOCAL_ID = "pg_catalog.txid_current()::text";
     private static final String SET_CALLS = "pg_catalog.set_config('assent.calls', ?, true)";
     private static final String HAS_CALLS = "coalesce(pg_catalog.current_setting('assent.calls', true), '') = ?";
@@ -43,6 +46,17 @@ record CallerRow(Connection connection, String table, String xid, String branch,
         return new CallerRow(connection, table, xid, branch, null);
     }
 
+    /** Writes the finished row of a transaction that has needed none before its commit. */
+    static CallerRow insert(Connection connection, String table, String xid, String branch, String result) {
+        boolean isPostgresql = StepScope.translate(() -> connection.getMetaData().getDatabaseProductName()).equals("PostgreSQL");
+        CallerRow row = new CallerRow(connection, table, xid, branch, isPostgresql ? "" : null);
+        String insert = "insert into " + table + RESULT_COLUMNS + "values (?, ?, 1, 0, ?)";
+        row.requireIntact(() -> isPostgresql
+                ? Queries.findRow(connection, insert + " returning " + Queries.DURABLE, xid, branch, result) != null
+                : Queries.change(connection, insert, xid, branch, result) == 1);
+        return row;
+    }
+
     /** A setting that was never set, or has been rolled back, is empty. */
     private static String formatCalls(int calls) {
         return calls == 0 ? "" : String.valueOf(calls);
@@ -57,9 +71,9 @@ record CallerRow(Connection connection, String table, String xid, String branch,
                         formatCalls(earlier)) != null);
     }
 
-    /** The last statement before the commit. */
-    void finish(int calls) {
-        requireIntact(() -> writeState(calls));
+    /** The last statement before the commit. Without a {@code result}, the table needs no such column. */
+    void finish(int calls, String result) {
+        requireIntact(() -> writeState(calls, result));
     }
 
     private void requireIntact(OwnSql.Work<Boolean> statement) {
@@ -76,13 +90,20 @@ record CallerRow(Connection connection, String table, String xid, String branch,
         }
     }
 
-    private boolean writeState(int calls) throws SQLException {
+    private boolean writeState(int calls, String result) throws SQLException {
         if (localId == null) {
-            return Queries.change(connection, "update " + table + " set branch = ?, state = 1, token = 0, update_time = now(6)"
-                    + KEY + " and token = ?", branch, xid, branch + MARKER, calls) == 1;
+            return Queries.change(connection, "update " + table + " set " + (result == null ? "" : "result = ?, ")
+                    + "branch = ?, state = 1, token = 0, update_time = now(6)" + KEY + " and token = ?",
+                    omitNull(result, branch, xid, branch + MARKER, calls)) == 1;
         }
-        return Queries.findRow(connection, "insert into " + table + COLUMNS + "select ?, ?, 1, 0 where " + LOCAL_ID
-                + " = ? and " + HAS_CALLS + " returning " + Queries.DURABLE, xid, branch, localId, formatCalls(calls)) != null;
+        return Queries.findRow(connection, "insert into " + table
+                + (result == null ? COLUMNS + "select ?, ?, 1, 0" : RESULT_COLUMNS + "select ?, ?, 1, 0, ?") + " where "
+                + LOCAL_ID + " = ? and " + HAS_CALLS + " returning " + Queries.DURABLE,
+                omitNull(xid, branch, result, localId, formatCalls(calls))) != null;
+    }
+
+    private static Object[] omitNull(Object... values) {
+        return Stream.of(values).filter(Objects::nonNull).toArray();
     }
 
     /** After a rollback: whether the application had committed the local transaction of the first step by itself. */

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.internal.OwnSql;
 import assent.client.internal.Queries;
 import assent.client.internal.global.CallerQuery;
 import assent.spring.internal.pools.SparePools;
@@ -11,6 +12,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
@@ -53,8 +55,16 @@ record CallerRows(StepRunner runner) {
                 && Objects.equals(connection.getMetaData().getURL(), database.url());
     }
 
-    private void describeDatabase(ObjectNode payload, DataSource source, String catalog, String identity) {
+    void describeDatabase(ObjectNode payload, DataSource source, String catalog, String identity) {
         payload.put("source", runner.settings.findName(source)).put("catalog", catalog).put("identity", identity);
+    }
+
+    /** Throws unless the connection has the table to which a stored query leads. */
+    void requireDatabase(StepDatabases.Database database, DataSource source, Connection connection) {
+        Assert.state(StepScope.translate(() -> isUsual(database, source, connection) || OwnSql.OTHER.run(() ->
+                Queries.findRow(connection, "select 1 from " + database.table() + " where xid = ? and branch = 'database' and "
+                        + "token = ?", StepDatabases.OWN_XID, Long.valueOf(database.identity()))) != null),
+                "the call has got another database than its query would reach. Declare the tenant as a StepContext bean");
     }
 
     /**
@@ -84,7 +94,7 @@ record CallerRows(StepRunner runner) {
         return CompletableFuture.supplyAsync(() -> {
             try {
                 for (int attempt = 0; attempt < QUERY_ATTEMPTS; attempt++) {
-                    int status = answerQuery(call, payload);
+                    int status = answerQuery(call, payload).status;
                     if (status != STILL_RUNNING) {
                         return status == 200 ? Proof.COMMITTED : Proof.ROLLED_BACK;
                     }
@@ -97,8 +107,14 @@ record CallerRows(StepRunner runner) {
                 TimeUnit.SECONDS).join();
     }
 
-    /** Returns 200 if the row has committed, 409 if it never will, and 425 while its transaction is running. */
-    int answerQuery(Call call, JsonNode payload) throws SQLException {
+    /**
+     * @param status 200 if the row has committed, 409 if it never will, and 425 while its transaction is running
+     * @param result null unless it is the committed call of a process
+     */
+    record Answer(int status, String result) {
+    }
+
+    Answer answerQuery(Call call, JsonNode payload) throws SQLException {
         Assert.isTrue(call.op().equals("query"), "the caller has no " + call.op());
         DataSource source = runner.settings.findSource(payload.path("source").asText());
         int level = SparePools.selectLevel(1);
@@ -109,22 +125,26 @@ record CallerRows(StepRunner runner) {
                 if (String.valueOf(connection.getCatalog()).equals(payload.path("catalog").asText())
                         && StepDatabases.findOrCreateIdentity(connection).equals(payload.path("identity").asText())) {
                     // An ORM's manager might choose another schema than the one that has just been checked.
-                    return Guard.unsigned(new SingleConnectionDataSource(connection, true)).handle("POST", "",
+                    int status = Guard.unsigned(new SingleConnectionDataSource(connection, true)).handle("POST", "",
                             Map.of("Assent-Xid", call.xid(), "Assent-Branch", call.branch(), "Assent-Op", "query")::get,
                             new byte[0], null);
+                    if (status != 200 || !payload.has(ProcessCall.HAS_RESULT)) {
+                        return new Answer(status, null);
+                    }
+                    if (!connection.getAutoCommit()) { // its snapshot may precede the caller's commit
+                        connection.commit();
+                    }
                 }
-                Assert.state(hasRow(connection, call.xid(), call.branch()), "the caller ran in another database than that of "
-                        + "the service which its query has reached. Check assent.steps.url and the StepContext beans");
-                return 200;
+                String column = payload.has(ProcessCall.HAS_RESULT) ? "result" : "null";
+                List<String> row = Queries.findRow(connection, "select " + column
+                        + " from assent_branch where xid = ? and branch = ? and state = 1", call.xid(), call.branch());
+                Assert.state(row != null, "the caller ran in another database than that of the service which its query has "
+                        + "reached. Check assent.steps.url and the StepContext beans");
+                return new Answer(200, row.getFirst());
             }
         } finally {
             SparePools.selectLevel(level);
             runner.settings.clearContexts();
         }
-    }
-
-    private static boolean hasRow(Connection connection, String xid, String branch) throws SQLException {
-        return Queries.findRow(connection, "select 1 from assent_branch where xid = ? and branch = ? and state = 1",
-                xid, branch) != null;
     }
 }

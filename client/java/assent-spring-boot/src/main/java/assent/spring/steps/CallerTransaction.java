@@ -139,8 +139,8 @@ final class CallerTransaction extends BaseTransaction {
     /** Throws if work outside it may have been committed. {@code callerBranch} is null unless the cluster may know it. */
     void rollBack(String callerBranch) throws Engine.EndFailure {
         recordEnd(false);
-        String escape = children().escape() == null ? null : "work outside it may have been committed: " + children().escape();
-        String flag = escape != null ? escape : cluster().flagOutsideWrite(escapeLog);
+        String escape = describeEscape();
+        String flag = flagRollback();
         boolean isInterrupted = Thread.interrupted(); // the client sends nothing from an interrupted thread
         try {
             if (cluster().onDemand() != null) {
@@ -157,6 +157,15 @@ final class CallerTransaction extends BaseTransaction {
         if (escape != null) {
             throw new Engine.EndFailure(describeEnd("was rolled back, but " + escape, null), true);
         }
+    }
+
+    /** Why its rollback has the outcome {@code HEURISTIC}, or null. */
+    String flagRollback() {
+        return children().escape() != null ? describeEscape() : cluster().flagOutsideWrite(escapeLog);
+    }
+
+    private String describeEscape() {
+        return children().escape() == null ? null : "work outside it may have been committed: " + children().escape();
     }
 
     private Exception describeEnd(String end, Throwable cause) {

@@ -16,7 +16,7 @@ import java.util.Map;
 import java.util.Set;
 
 /** A global transaction that the commit of a local one decides. docs/reference/core-protocol.md has the protocol. */
-final class LocalDecision {
+sealed class LocalDecision permits ProcessCall {
     private static final String CONCLUDE_PATH = "/transaction/conclude";
     private static final Set<String> PENDING = Set.of("PREPARING", "COMMITTING");
     private static final Duration AWAIT = Duration.ofSeconds(10);
@@ -54,6 +54,11 @@ final class LocalDecision {
 
     boolean isAnnounced() {
         return registrar.query() != null;
+    }
+
+    /** The content of the row's column {@code result}. Null unless it is the call of a process. */
+    String encodeResult() {
+        return null;
     }
 
     /** Whether the cluster has the transaction, or a copy of a request may have begun it. */

@@ -93,10 +93,10 @@ public final class LocalEngine extends Engine implements AutoCloseable {
     }
 
     /** {@code timeout} is null unless the application has set one. */
-    LocalDecision createDecision(Duration timeout) {
+    CallerTransaction createTransaction(Duration timeout) {
         ClusterTransaction cluster =
                 ClusterTransaction.createOnDemand(client(), timeout == null ? defaultTimeout() : timeout, timeout != null);
-        return new LocalDecision(client(), new CallerTransaction(cluster, escapeLog));
+        return new CallerTransaction(cluster, escapeLog);
     }
 
     /** The level of the {@link SparePools} of which this thread holds no connection. */
@@ -168,6 +168,13 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         CallerLink link = findLink();
         Assert.state(link != null && link.findOwn() == null, "a step needs a transaction manager with synchronization");
         link.beginStep();
+    }
+
+    /** Makes the thread's new transaction the call of a process. */
+    void beginCall(ProcessCall call) {
+        CallerLink link = findLink();
+        Assert.state(link != null && link.findOwn() == null, "a process needs a transaction manager with synchronization");
+        link.beginCall(call);
     }
 
     /** The row's last statement is that of the thread's transaction. */

@@ -69,8 +69,8 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
                 : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
-        return (Outcome) runner.scope.run(step, null, isolation, true, () -> {
-            StepRow row = runner.scope.enterGuard(step, call.xid(), call.branch(), call.op());
+        return (Outcome) runner.scope.run(step.dataSource, null, isolation, true, () -> {
+            StepRow row = runner.scope.enterGuard(step.dataSource, call.xid(), call.branch(), call.op());
             Guard.Verdict verdict = row.verdict();
             boolean isCancel = call.op().equals("cancel");
             boolean committed = verdict == Guard.Verdict.RUN;

@@ -62,8 +62,18 @@ public class StepConfiguration {
         }
 
         @Bean
-        StepMaintenance assentStepMaintenance(StepCallbacks callbacks) {
-            return new StepMaintenance(callbacks);
+        Processes assentProcesses(StepRunner runner) {
+            return new Processes(runner);
+        }
+
+        @Bean
+        StepEndpoint assentStepEndpoint(StepCallbacks callbacks, Processes processes) {
+            return new StepEndpoint(callbacks, processes);
+        }
+
+        @Bean
+        StepMaintenance assentStepMaintenance(StepCallbacks callbacks, Processes processes) {
+            return new StepMaintenance(callbacks, processes);
         }
 
         @Bean
@@ -77,8 +87,8 @@ public class StepConfiguration {
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     static class Serving {
         @Bean(FILTER)
-        StepFilter assentStepFilter(StepRunner runner, StepCallbacks callbacks) {
-            return new StepFilter(runner, callbacks);
+        StepFilter assentStepFilter(StepEndpoint endpoint) {
+            return new StepFilter(endpoint);
         }
     }
 }

@@ -1,5 +1,6 @@
 package assent.spring.steps;
 
+import assent.client.AssentException;
 import assent.spring.internal.Comparison;
 import com.fasterxml.jackson.annotation.JsonAutoDetect;
 import com.fasterxml.jackson.annotation.PropertyAccessor;
@@ -22,16 +23,20 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.lang.reflect.Type;
+import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import org.springframework.util.ClassUtils;
 
-/** The arguments and results of steps as JSON. A value that a callback would not get back as it is causes an exception. */
+/** The values of steps and processes as JSON. One that a callback would not get back as it is causes an exception. */
 final class StepJson {
+    private static final int VALUE_BYTES_MAX = 64 << 10;
+
     private final JsonMapper mapper;
     private final HiddenSets hiddenSets;
 
@@ -63,14 +68,15 @@ final class StepJson {
     /** Refuses the types of which no value could be read. */
     void checkTypes(StepMethod step) {
         for (int i = 0; i < step.parameterTypes.size(); i++) {
-            checkType(step, "its parameter " + step.parameterKeys.get(i), mapper.constructType(step.parameterTypes.get(i)));
+            checkType("its parameter " + step.parameterKeys.get(i), step.parameterTypes.get(i), step::refuse);
         }
         if (step.keepsResult()) {
-            checkType(step, "its result", mapper.constructType(step.resultType));
+            checkType("its result", step.resultType, step::refuse);
         }
     }
 
-    private void checkType(StepMethod step, String what, JavaType type) {
+    void checkType(String what, Type declared, Function<String, RuntimeException> refusal) {
+        JavaType type = mapper.constructType(declared);
         String cause = "it is abstract, or has no constructor that Jackson can use";
         try {
             JsonDeserializer<Object> reader = ((DefaultDeserializationContext) mapper.getDeserializationContext())
@@ -78,14 +84,14 @@ final class StepJson {
             if (!(reader instanceof AbstractDeserializer)
                     && !(reader instanceof BeanDeserializerBase bean && !bean.getValueInstantiator().canInstantiate())) {
                 if (type.isContainerType()) {
-                    checkType(step, what, type.getContentType());
+                    checkType(what, type.getContentType(), refusal);
                 }
                 return;
             }
         } catch (JsonProcessingException e) {
             cause = e.getOriginalMessage();
         }
-        throw step.refuse(what + " is stored as JSON, from which no " + type.toCanonical() + " can be read: " + cause);
+        throw refusal.apply(what + " is stored as JSON, from which no " + type.toCanonical() + " can be read: " + cause);
     }
 
     /** Returns the beginning of a payload. {@code visitor} gets each part of the arguments. */
@@ -94,7 +100,7 @@ final class StepJson {
         ObjectNode encoded = payload.putObject("arguments");
         for (int i = 0; i < arguments.length; i++) {
             String key = step.parameterKeys.get(i);
-            encoded.set(key, encode(step, "argument " + key, step.parameterTypes.get(i), arguments[i], visitor,
+            encoded.set(key, encode(describe(step, "argument " + key), step.parameterTypes.get(i), arguments[i], visitor,
                     pointer -> payload.withObject("/sets").withArray("/" + key).add(pointer)));
         }
         return payload;
@@ -108,8 +114,8 @@ final class StepJson {
                 continue;
             }
             String key = step.parameterKeys.get(i);
-            String difference = new Comparison((part, copy) -> { })
-                    .findDifference(value, decode(step, "argument " + key, step.parameterTypes.get(i), stored.get(key)));
+            String difference = new Comparison((part, copy) -> { }).findDifference(value,
+                    decode(describe(step, "argument " + key), step.parameterTypes.get(i), stored.get(key)));
             if (difference != null) {
                 throw new IllegalStateException("the step " + step.name + " has changed its argument " + key
                         + difference.substring(0, difference.indexOf(' ')) + ", but its callbacks would get the original value. "
@@ -121,7 +127,7 @@ final class StepJson {
     /** The cluster cannot tell a bare null from no result. */
     JsonNode encodeResult(StepMethod step, Object result) {
         ObjectNode stored = createObject();
-        return stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
+        return stored.set("value", encode(describe(step, "result"), step.resultType, result, ignored -> { },
                 pointer -> stored.withArray("/sets").add(pointer)));
     }
 
@@ -135,7 +141,7 @@ final class StepJson {
         Object[] arguments = new Object[size];
         for (int i = 0; i < stored.size(); i++) {
             String key = step.parameterKeys.get(i);
-            arguments[i] = restore(step, "argument " + key, step.parameterTypes.get(i), stored.get(key),
+            arguments[i] = restore(describe(step, "argument " + key), step.parameterTypes.get(i), stored.get(key),
                     payload.path("sets").path(key));
         }
         return arguments;
@@ -145,12 +151,32 @@ final class StepJson {
         if (!stored.has("value")) {
             throw new IllegalArgumentException("a callback of the step " + step.name + " takes its result, but none was stored");
         }
-        return restore(step, "result", step.resultType, stored.get("value"), stored.path("sets"));
+        return restore(describe(step, "result"), step.resultType, stored.get("value"), stored.path("sets"));
+    }
+
+    /** A value of a process. It is plain JSON, which other programs read and write too. */
+    JsonNode encodeValue(String what, Type type, Object value) {
+        JsonNode encoded = encode(what, type, value, ignored -> { }, pointer -> {
+            throw new IllegalArgumentException("the " + what + " has a set that JSON would turn into a list. Declare it as Set");
+        });
+        if (encoded.toString().getBytes(StandardCharsets.UTF_8).length > VALUE_BYTES_MAX) {
+            throw new AssentException("TOO_LARGE", "the " + what + " has more than 64 KiB. Store it, and pass its id", null);
+        }
+        return encoded;
+    }
+
+    /** An absent value is {@code null}. */
+    @SuppressWarnings("unchecked")
+    <T> T decodeValue(String what, Type type, JsonNode value) {
+        return (T) decode(what, type, value == null ? mapper.nullNode() : value);
+    }
+
+    private static String describe(StepMethod step, String part) {
+        return part + " of the step " + step.name;
     }
 
     /** {@code sets} gets the pointers of the {@link HiddenSets}. */
-    private JsonNode encode(StepMethod step, String what, Type type, Object value, Consumer<Object> visitor,
-            Consumer<String> sets) {
+    private JsonNode encode(String what, Type type, Object value, Consumer<Object> visitor, Consumer<String> sets) {
         JsonNode encoded;
         ArrayNode pointers = mapper.createArrayNode();
         ByteArrayOutputStream text = new ByteArrayOutputStream();
@@ -159,31 +185,30 @@ final class StepJson {
             encoded = parse(text.toByteArray());
             hiddenSets.selectPointers(type, encoded, generator.pointers).forEach(sets.andThen(pointers::add));
         } catch (IOException e) {
-            throw new IllegalArgumentException("cannot write the " + what + " of the step " + step.name + " as JSON: "
-                    + e.getMessage(), e);
+            throw new IllegalArgumentException("cannot write the " + what + " as JSON: " + e.getMessage(), e);
         }
         String difference = new Comparison((part, copy) -> visitor.accept(part))
-                .findDifference(value, restore(step, what, type, encoded, pointers));
+                .findDifference(value, restore(what, type, encoded, pointers));
         if (difference != null) {
-            throw new IllegalArgumentException("the " + what + " of the step " + step.name + " would not reach its callbacks "
-                    + "unchanged as JSON: the value" + difference + ". Declare its exact type, remove "
-                    + "annotations that hide or shorten it, or pass a record or list");
+            throw new IllegalArgumentException("the " + what + " would not reach its callbacks unchanged as JSON: the value"
+                    + difference + ". Declare its exact type, remove annotations that hide or shorten it, or pass a record "
+                    + "or list");
         }
         return encoded;
     }
 
-    private Object restore(StepMethod step, String what, Type type, JsonNode stored, JsonNode sets) {
+    private Object restore(String what, Type type, JsonNode stored, JsonNode sets) {
         Set<String> pointers = new HashSet<>();
         sets.forEach(pointer -> pointers.add(pointer.asText()));
         Object value = pointers.isEmpty() ? null : hiddenSets.read(type, stored, pointers::contains);
-        return value != null ? value : decode(step, what, type, stored);
+        return value != null ? value : decode(what, type, stored);
     }
 
-    private Object decode(StepMethod step, String what, Type type, JsonNode stored) {
+    private Object decode(String what, Type type, JsonNode stored) {
         try {
             return mapper.readerFor(mapper.constructType(type)).readValue(stored);
         } catch (IOException e) {
-            throw new IllegalArgumentException("cannot read the " + what + " of the step " + step.name + " from JSON: "
+            throw new IllegalArgumentException("cannot read the " + what + " from JSON: "
                     + (e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.getMessage())
                     + (stored.toString().contains("$$_hibernate") ? ". It has a lazy entity: use its id instead" : ""), e);
         }

@@ -20,10 +20,12 @@ final class StepMaintenance implements SmartLifecycle {
 
     private final StepCallbacks callbacks;
     private final StepRunner runner;
+    private final Processes processes;
     /** Null unless it is running. */
     private volatile ScheduledExecutorService threads;
 
-    StepMaintenance(StepCallbacks callbacks) {
+    StepMaintenance(StepCallbacks callbacks, Processes processes) {
+        this.processes = processes;
         this.callbacks = callbacks;
         this.runner = callbacks.runner();
     }
@@ -55,7 +57,8 @@ final class StepMaintenance implements SmartLifecycle {
 
     private void probeUrl() {
         try {
-            if (!callbacks.steps().listSteps().isEmpty() || !runner.engine.isXa() && runner.settings.callsServices()) {
+            if (!callbacks.steps().listSteps().isEmpty() || !processes.isEmpty()
+                    || !runner.engine.isXa() && runner.settings.callsServices()) {
                 new UrlProbe(callbacks).run();
                 runner.databases.recordClusterEarly();
             }

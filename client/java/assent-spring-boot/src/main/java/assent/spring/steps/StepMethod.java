@@ -31,6 +31,7 @@ import org.springframework.util.ReflectionUtils;
 
 /** The declaration of one step. The constructor refuses whatever could not work as declared. */
 final class StepMethod {
+    private static final Set<String> RESERVED_NAMES = Set.of(CallerQuery.NAME, UrlProbe.NAME, Processes.NAME);
     private static final List<Class<?>> DEFERRED_RESULTS =
             List.of(Future.class, CompletionStage.class, Flow.Publisher.class, Callable.class, BaseStream.class);
     private static final Set<String> DEFERRED_PACKAGES =
@@ -132,7 +133,7 @@ final class StepMethod {
 
     private void checkDeclaration() {
         for (String each : listNames()) {
-            require(!each.equals(CallerQuery.NAME) && !each.equals(UrlProbe.NAME), "the name " + each + " is reserved");
+            require(!RESERVED_NAMES.contains(each), "the name " + each + " is reserved");
             require(each.matches("(?!\\.+$)[A-Za-z0-9._-]{1,100}"),
                     "the name '" + each + "' must have 1 to 100 letters, digits and ._-");
         }

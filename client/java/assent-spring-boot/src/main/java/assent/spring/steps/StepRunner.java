@@ -151,7 +151,7 @@ final class StepRunner implements SmartInitializingSingleton {
             String owner = registered != null ? registered
                     : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
             transactions.enter(attempt); // now with its owner
-            StepRow row = scope.enterGuard(step, owner, attempt.branch, "try");
+            StepRow row = scope.enterGuard(step.dataSource, owner, attempt.branch, "try");
             if (row.verdict() != Guard.Verdict.RUN) {
                 throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                         + owner + " has been rolled back", null);

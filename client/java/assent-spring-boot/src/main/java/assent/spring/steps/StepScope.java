@@ -18,6 +18,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
+import javax.sql.DataSource;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.UncategorizedSQLException;
@@ -62,17 +63,17 @@ final class StepScope {
     Object runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, ServerWrites.Execution work)
             throws Throwable {
         try {
-            return run(step, attempt, isolation, false, work);
+            return run(step.dataSource, attempt, isolation, false, work);
         } catch (MissingTable e) {
             databases.prepareDatabase(step, true);
-            return run(step, attempt, isolation, false, work);
+            return run(step.dataSource, attempt, isolation, false, work);
         }
     }
 
     /** One attempt of {@link #runStep}, or of a callback. */
-    Object run(BoundStep step, StepTransactions.Attempt attempt, int isolation, boolean isCallback, ServerWrites.Execution work)
-            throws Throwable {
-        PlatformTransactionManager manager = local == null ? jtaManager : local.findManager(step.dataSource);
+    Object run(DataSource source, StepTransactions.Attempt attempt, int isolation, boolean isCallback,
+            ServerWrites.Execution work) throws Throwable {
+        PlatformTransactionManager manager = local == null ? jtaManager : local.findManager(source);
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
@@ -122,9 +123,9 @@ final class StepScope {
     }
 
     /** Writes the guard row, as the first work of {@link #run}. Only a pool of assent notices if its transaction ends early. */
-    StepRow enterGuard(BoundStep step, String xid, String branch, String op) {
+    StepRow enterGuard(DataSource source, String xid, String branch, String op) {
         Call call = describeCall(xid, branch, op);
-        Connection connection = DataSourceUtils.getConnection(step.dataSource);
+        Connection connection = DataSourceUtils.getConnection(source);
         try {
             connection.getMetaData(); // a lazy proxy reports auto-commit until it has its connection
             WaitingMessages.swapCall(new WaitingMessages.Running(call, connection));
@@ -137,7 +138,7 @@ final class StepScope {
         } catch (SQLException e) {
             throw translate(e);
         } finally {
-            DataSourceUtils.releaseConnection(connection, step.dataSource);
+            DataSourceUtils.releaseConnection(connection, source);
         }
     }
 

@@ -14,9 +14,14 @@ public record FailedStep(String branch, String message) {
 
     /** The cluster must accept the rollback, whatever the message is. */
     public FailedStep {
+        message = limitMessage(message);
+    }
+
+    /** The beginning of the message, as one printable line. */
+    public static String limitMessage(String message) {
         CharBuffer text = CharBuffer.wrap(UNPRINTABLE.matcher(message).replaceAll(" "));
         StandardCharsets.UTF_8.newEncoder().encode(text, ByteBuffer.allocate(MESSAGE_BYTES_MAX), true);
-        message = text.flip().toString();
+        return text.flip().toString();
     }
 
     /** Null unless {@code header} is a valid {@code Assent-Failed-Step}. */

@@ -104,6 +104,14 @@ public final class Registrar {
         query = announced;
     }
 
+    /** The cluster has begun the transaction as the call of a process, and has stored its query. */
+    public void recordCall(CallerQuery stored, String reported) {
+        query = stored;
+        isQueryStored = true;
+        hasTried = true;
+        recordBegin(reported);
+    }
+
     /** Null unless the caller announces it. */
     public CallerQuery query() {
         return query;

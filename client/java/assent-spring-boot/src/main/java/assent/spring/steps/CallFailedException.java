@@ -1,0 +1,16 @@
+package assent.spring.steps;
+
+/** A call of a process has failed for good, and its steps have been compensated. It has the message of the call's exception. */
+public final class CallFailedException extends RuntimeException {
+    private final boolean isRefused;
+
+    CallFailedException(String message, boolean isRefused) {
+        super(message);
+        this.isRefused = isRefused;
+    }
+
+    /** Whether the call has thrown {@link assent.client.Guard.Refusal}. Otherwise it has failed until its limit for retries. */
+    public boolean isRefused() {
+        return isRefused;
+    }
+}

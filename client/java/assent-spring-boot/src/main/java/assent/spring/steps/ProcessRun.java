@@ -1,0 +1,103 @@
+package assent.spring.steps;
+
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import org.springframework.core.ParameterizedTypeReference;
+import org.springframework.util.Assert;
+
+/**
+ * The operations of a process's function. Each has a position in the journal, and a later run gets its recorded outcome. When the
+ * function cannot go on, an operation ends the run with an {@link Error}, which the function must let pass.
+ */
+public final class ProcessRun {
+    private final Replay replay;
+    private final ProcessCall.Limits limits;
+
+    /** The code of a call without a result. */
+    @FunctionalInterface
+    public interface Work {
+        void run() throws Exception;
+    }
+
+    ProcessRun(Replay replay, ProcessCall.Limits limits) {
+        this.replay = replay;
+        this.limits = limits;
+    }
+
+    /** The id with which the process was started. */
+    public String id() {
+        return replay.xid;
+    }
+
+    /** The version that its declaration had at that time. */
+    public int version() {
+        return replay.version;
+    }
+
+    /** The end of the last wait or sleep, or else the start. It is the same in every run. */
+    public Instant now() {
+        return replay.now();
+    }
+
+    /**
+     * Runs the work in a new transaction, whose steps are compensated if the process rolls back. Work that throws
+     * {@link assent.client.Guard.Refusal} fails at once, and after any other exception it is repeated.
+     *
+     * @param name identifies the call in the journal
+     * @throws CallFailedException after a refusal, or at the limit for retries
+     */
+    public void call(String name, Work work) {
+        call(name, Void.class, () -> {
+            work.run();
+            return null;
+        });
+    }
+
+    /** The same with a result, which the function gets from its stored JSON. */
+    public <T> T call(String name, Class<T> type, Callable<T> work) {
+        return replay.call(name, type, work, limits);
+    }
+
+    /** The same for a generic type, such as {@code List<String>}. */
+    public <T> T call(String name, ParameterizedTypeReference<T> type, Callable<T> work) {
+        return replay.call(name, type.getType(), work, limits);
+    }
+
+    /** The same run, in which each attempt of a call has this timeout in place of {@code assent.transaction-timeout}. */
+    public ProcessRun withTimeout(Duration timeout) {
+        Assert.isTrue(timeout.toMillis() > 0, "timeout: it must be positive");
+        return new ProcessRun(replay, new ProcessCall.Limits(timeout, limits.retry()));
+    }
+
+    /** The same run, in which a failing call is repeated for this long in place of six hours. */
+    public ProcessRun withRetryLimit(Duration limit) {
+        Assert.isTrue(!limit.isNegative(), "limit: it must not be negative");
+        return new ProcessRun(replay, new ProcessCall.Limits(limits.timeout(), limit));
+    }
+
+    /** Returns the value of the oldest unused signal of this name, however long that takes. */
+    public <V> V await(Signal<V> signal) {
+        return replay.await(signal, Map.of());
+    }
+
+    /** The same, but it throws {@link SignalTimeoutException} after the timeout. */
+    public <V> V await(Signal<V> signal, Duration timeout) {
+        return replay.await(signal, describeTimeout(timeout));
+    }
+
+    public void sleep(Duration duration) {
+        replay.sleep(describeTimeout(duration));
+    }
+
+    /** Sleeps until the wall clock shows that time. */
+    public void sleepUntil(Instant time) {
+        replay.sleep(Map.of("untilMs", Math.max(1, time.toEpochMilli())));
+    }
+
+    /** A duration that is computed from a date may have passed. */
+    private static Map<String, Object> describeTimeout(Duration timeout) {
+        return Map.of("timeoutMs", Math.max(1, timeout.toMillis()));
+    }
+}

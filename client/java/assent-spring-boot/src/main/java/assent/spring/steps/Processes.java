@@ -1,0 +1,246 @@
+package assent.spring.steps;
+
+import assent.client.AssentClient;
+import assent.client.AssentException;
+import assent.client.Call;
+import assent.client.Guard;
+import assent.client.StepRow;
+import assent.client.internal.global.FailedStep;
+import assent.client.internal.global.Xids;
+import assent.spring.internal.outbox.ProcessRows;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Function;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import javax.sql.DataSource;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.Assert;
+import org.springframework.util.function.SingletonSupplier;
+
+/** The processes of an application: their requests to the cluster, and its callbacks to them. */
+final class Processes implements SmartInitializingSingleton {
+    /** The name under which a service receives those callbacks, as if it were a step. */
+    static final String NAME = "assent-process";
+
+    private static final Pattern VALID_NAME = Pattern.compile("[A-Za-z0-9._-]{1,100}");
+    private static final int ID_BYTES_MAX = 120;
+    private static final int CONTEXT_BYTES_MAX = 4 << 10;
+    /** The longest wait of one request, which stays below the timeout of an attempt. */
+    private static final long WAIT_MS_MAX = 2500;
+    private static final Duration START_PAUSE = Duration.ofMillis(20);
+
+    private final StepRunner runner;
+    private final AssentClient client;
+    private final Map<String, AssentProcess<?, ?>> declared = new ConcurrentHashMap<>();
+    private final SingletonSupplier<ProcessRows> outbox;
+
+    Processes(StepRunner runner) {
+        this.runner = runner;
+        this.client = runner.engine.client();
+        this.outbox = SingletonSupplier.of(() -> runner.settings.beans.getBeanProvider(ProcessRows.class).getIfUnique(() -> {
+            throw new IllegalStateException("within a transaction, a process is started, signalled and cancelled through the "
+                    + "outbox: set assent.outbox-resource, or make one Outbox bean @Primary");
+        }));
+    }
+
+    static String checkName(String kind, String name) {
+        Assert.isTrue(VALID_NAME.matcher(name).matches(),
+                () -> "the name '" + name + "' of a " + kind + " must have 1 to 100 letters, digits and ._-");
+        return name;
+    }
+
+    boolean isEmpty() {
+        return declared.isEmpty();
+    }
+
+    void register(AssentProcess<?, ?> process) {
+        Function<String, RuntimeException> refusal =
+                cause -> new IllegalStateException("cannot use " + process.getClass().getName() + " as a process: " + cause);
+        String defect = runner.engine.isXa() ? "its calls would be XA transactions, which hold their locks until the process "
+                + "ends. Run it in an application without JTA" : runner.settings.findDefect();
+        if (defect != null) {
+            throw refusal.apply(defect);
+        }
+        runner.json.checkType("its input", process.inputType, refusal);
+        runner.json.checkType("its result", process.resultType, refusal);
+        process.signals.forEach((name, each) -> runner.json.checkType("its signal " + name, each.signal().type, refusal));
+        if (declared.putIfAbsent(process.name, process) != null) {
+            throw refusal.apply("another bean has its name '" + process.name + "' too. Each process needs its own name, and "
+                    + "its bean must be a singleton");
+        }
+    }
+
+    /** A new instance must know all processes for their callbacks, so lazy beans are created too. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        runner.settings.beans.getBeansOfType(AssentProcess.class);
+    }
+
+    <I> void start(AssentProcess<I, ?> process, String id, I input) {
+        ObjectNode request = describeRequest(id).put("name", process.name).put("version", process.version)
+                .put("url", runner.settings.findUrl() + StepRunner.PATH + NAME).put("hasUndo", process.undo != null)
+                .put("signingKey", runner.transactions.deriveKeys(NAME, id).getFirst());
+        request.set("input", runner.json.encodeValue("input of the process " + process.name, process.inputType, input));
+        ArrayNode signals = request.putArray("signals");
+        process.signals.forEach((name, each) -> signals.addObject().put("name", name).put("hasUndo", each.undo() != null));
+        ObjectNode context = runner.callerRows.describeCaller();
+        CallerLocale.store(context);
+        if (countBytes(context.toString()) > CONTEXT_BYTES_MAX) {
+            throw new AssentException("TOO_LARGE", "the values of the StepContext beans have more than 4 KiB", null);
+        } else if (!context.isEmpty()) {
+            request.set("context", context);
+        }
+        if (!client.application().isEmpty()) {
+            request.put("owner", client.application());
+        }
+        submit("start", request);
+    }
+
+    <V> void signal(AssentProcess<?, ?> process, String id, Signal<V> signal, V value, String signalId) {
+        AssentProcess.Declared<?, ?> own = process.findSignal(signal.name);
+        ObjectNode request = describeRequest(id).put("name", signal.name).put("hasUndo", own.undo() != null);
+        request.set("value", runner.json.encodeValue("value of the signal " + signal, own.signal().type, value));
+        if (signalId != null) {
+            request.put("id", checkId("signalId", signalId));
+        }
+        submit("signal", request);
+    }
+
+    void cancel(String id, String reason) {
+        submit("cancel", describeRequest(id).put("reason", FailedStep.limitMessage(Objects.requireNonNull(reason, "reason"))));
+    }
+
+    private ObjectNode describeRequest(String id) {
+        return runner.json.createObject().put("xid", checkId("id", id));
+    }
+
+    /** The cluster would refuse a row only after its transaction has committed. */
+    private static String checkId(String parameter, String id) {
+        Assert.isTrue(!Objects.requireNonNull(id, parameter).isEmpty() && countBytes(id) <= ID_BYTES_MAX
+                && FailedStep.limitMessage(id).equals(id), () -> parameter + ": it needs 1 to " + ID_BYTES_MAX
+                + " bytes without control characters");
+        return id;
+    }
+
+    private static int countBytes(String text) {
+        return text.getBytes(StandardCharsets.UTF_8).length;
+    }
+
+    private void submit(String verb, ObjectNode request) {
+        if (TransactionSynchronizationManager.isActualTransactionActive()) {
+            outbox.obtain().writeProcessRow(verb, request.get("xid").asText(), request.toString());
+        } else {
+            client.post("/process/" + verb, request.propertyStream().collect(Collectors.toMap(Map.Entry::getKey,
+                    field -> field.getValue().isTextual() ? field.getValue().asText() : field.getValue())));
+        }
+    }
+
+    <R> ProcessStatus<R> fetchStatus(AssentProcess<?, R> process, String id, Duration wait) {
+        String path = "/process/" + Xids.encode(checkId("id", id));
+        for (long start = System.nanoTime();; LockSupport.parkNanos(START_PAUSE.toNanos())) {
+            long waitMs = Math.min(WAIT_MS_MAX, wait.minusNanos(System.nanoTime() - start).toMillis());
+            try {
+                ProcessStatus<R> status = parseStatus(process, id, client.get(path + (waitMs > 0 ? "?waitMs=" + waitMs : "")));
+                if (waitMs <= 0 || status.hasEnded() || status.status().equals("SUSPENDED")) {
+                    return status;
+                }
+            } catch (AssentException e) {
+                if (waitMs <= 0 || !e.code().equals("TXN_NOT_FOUND")) {
+                    throw e;
+                }
+            }
+        }
+    }
+
+    private <R> ProcessStatus<R> parseStatus(AssentProcess<?, R> process, String id, JsonNode data) {
+        Assert.isTrue(data.path("name").asText().equals(process.name),
+                () -> "the process " + id + " has the name " + data.path("name").asText() + ", not " + process.name);
+        R result = !data.hasNonNull("result") ? null
+                : runner.json.decodeValue("result of the process " + process.name, process.resultType, data.get("result"));
+        return new ProcessStatus<>(data.path("status").asText(), data.path("outcome").asText(""), result,
+                data.path("journal").valueStream().map(entry -> parsePosition(entry, "atMs")).toList(),
+                data.hasNonNull("current") ? parsePosition(data.get("current"), "untilMs") : null, data.path("reason").asText(""),
+                data.path("error").asText(""));
+    }
+
+    private static ProcessStatus.Position parsePosition(JsonNode entry, String time) {
+        return new ProcessStatus.Position(entry.path("kind").asText(), entry.path("name").asText(),
+                entry.path("outcome").asText(), entry.hasNonNull(time) ? Instant.ofEpochMilli(entry.get(time).asLong()) : null);
+    }
+
+    /** After an exception the callback is to be repeated. */
+    void run(String xid, String incarnation, JsonNode body) {
+        Runnable resetLocale = CallerLocale.restore(body.path("context"));
+        try {
+            runner.settings.restoreContexts(NAME, body.path("context"));
+            new Replay(runner, xid, incarnation, body).run(declared.get(body.path("name").asText()));
+        } finally {
+            resetLocale.run();
+            runner.settings.clearContexts();
+        }
+    }
+
+    /** Undoes a start or a signal, once. After an exception the callback is to be repeated. */
+    StepCallbacks.Outcome undo(Call call, JsonNode body) throws Throwable {
+        AssentProcess<?, ?> process = declared.get(body.path("name").asText());
+        Assert.isTrue(call.op().equals("compensate"), () -> "a process has no " + call.op());
+        Assert.notNull(process, () -> "this service has no process " + body.path("name").asText());
+        Runnable resetLocale = CallerLocale.restore(body.path("context"));
+        try {
+            runner.settings.restoreContexts(NAME, body.path("context"));
+            DataSource source = runner.settings.findSource("");
+            prepareDatabase(runner, source);
+            return (StepCallbacks.Outcome) runner.scope.run(source, null, TransactionDefinition.ISOLATION_DEFAULT, true, () -> {
+                StepRow row = runner.scope.enterGuard(source, call.xid(), call.branch(), "cancel");
+                if (row.verdict() == Guard.Verdict.EMPTY) {
+                    row.markCompensated();
+                    CurrentStep.CURRENT.set(new CurrentStep(call.branch(), true));
+                    runUndo(process, body);
+                }
+                return new StepCallbacks.Outcome(row.verdict(), row.isCompensated());
+            });
+        } finally {
+            resetLocale.run();
+            runner.settings.clearContexts();
+        }
+    }
+
+    private <I> void runUndo(AssentProcess<I, ?> process, JsonNode body) {
+        I input = runner.json.decodeValue("input of the process " + process.name, process.inputType, body.get("input"));
+        if (body.hasNonNull("signal")) {
+            undoSignal(process.findSignal(body.get("signal").asText()), input, body.get("value"));
+        } else {
+            Assert.state(process.undo != null, () -> "the process " + process.name + " no longer declares its undo");
+            process.undo.accept(input);
+        }
+    }
+
+    private <I, V> void undoSignal(AssentProcess.Declared<I, V> own, I input, JsonNode value) {
+        Assert.state(own.undo() != null, () -> "the signal " + own.signal() + " no longer declares its undo");
+        own.undo().accept(input, runner.json.decodeValue("value of the signal " + own.signal(), own.signal().type, value));
+    }
+
+    /** Precedes the guard row of a call or an undo. */
+    static StepDatabases.Database prepareDatabase(StepRunner runner, DataSource source) {
+        return StepScope.translate(() -> {
+            StepDatabases.Database known = runner.databases.findPrepared(source);
+            StepDatabases.Database database = runner.databases.prepareSource(source,
+                    StepDatabases.mayBeRouted(source) || known != null && !known.hasResults());
+            Assert.state(database.hasResults(), "processes need a column for their results. Run: alter table assent_branch add "
+                    + "column result text, or mediumtext on MariaDB and MySQL");
+            runner.databases.recordCluster(source, database, runner.engine::client);
+            return database;
+        });
+    }
+}

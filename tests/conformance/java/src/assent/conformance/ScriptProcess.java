@@ -1,0 +1,98 @@
+package assent.conformance;
+
+import assent.spring.steps.AssentProcess;
+import assent.spring.steps.CallFailedException;
+import assent.spring.steps.ProcessRun;
+import assent.spring.steps.Signal;
+import assent.spring.steps.SignalTimeoutException;
+import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import org.springframework.beans.factory.ObjectProvider;
+
+/** The process of the {@link Service}. */
+class ScriptProcess extends AssentProcess<JsonNode, List<String>> {
+    private static final boolean HAS_CHANGED = "1".equals(System.getenv("CHANGED_CODE"));
+
+    private final Journal journal;
+    private final ObjectProvider<Service> service;
+
+    ScriptProcess(Journal journal, ObjectProvider<Service> service) {
+        super("script", 1);
+        this.journal = journal;
+        this.service = service;
+        declareUndo(input -> journal.record(input.path("id").asText(), "unstart"));
+        declareSignal(Signal.of("paid", String.class),
+                (input, value) -> journal.record(input.path("id").asText(), "refund:" + value));
+        declareSignal(Signal.of("approval", String.class));
+    }
+
+    void runCommand(String verb, JsonNode command) {
+        String xid = command.path("xid").asText();
+        switch (verb) {
+            case "start" -> start(xid, command.get("input"));
+            case "signal" -> signal(xid, findSignal(command), command.path("value").textValue(),
+                    command.path("signalId").textValue());
+            default -> cancel(xid, "the test cancels it");
+        }
+    }
+
+    @Override
+    protected List<String> run(ProcessRun run, JsonNode input) {
+        List<String> texts = new ArrayList<>();
+        for (JsonNode operation : input.path("script")) {
+            try {
+                texts.add(runOperation(run, input.path("id").asText(), operation));
+            } catch (Throwable e) {
+                if (operation.path("swallow").asBoolean()) {
+                    texts.add("swallowed");
+                } else if (operation.path("catch").asBoolean() && e instanceof CallFailedException) {
+                    texts.add("failed");
+                } else if (operation.path("catch").asBoolean() && e instanceof SignalTimeoutException) {
+                    texts.add("timeout");
+                } else {
+                    throw e;
+                }
+            }
+        }
+        return texts;
+    }
+
+    private String runOperation(ProcessRun run, String id, JsonNode operation) {
+        return switch (operation.path("op").asText()) {
+            case "call" -> runCall(run, id, operation);
+            case "wait" -> operation.has("timeoutMs") ? run.await(findSignal(operation), readDuration(operation, "timeoutMs"))
+                    : run.await(findSignal(operation));
+            case "sleep" -> {
+                if (operation.has("untilMs")) {
+                    run.sleepUntil(Instant.ofEpochMilli(operation.get("untilMs").asLong()));
+                } else {
+                    run.sleep(readDuration(operation, "ms"));
+                }
+                yield "slept";
+            }
+            default -> throw new IllegalStateException("the process was told to throw");
+        };
+    }
+
+    private String runCall(ProcessRun run, String id, JsonNode operation) {
+        String name = HAS_CHANGED ? "second" : operation.path("name").asText();
+        ProcessRun timed = operation.has("timeoutMs") ? run.withTimeout(readDuration(operation, "timeoutMs")) : run;
+        ProcessRun limited = operation.has("retryMs") ? timed.withRetryLimit(readDuration(operation, "retryMs")) : timed;
+        return limited.call(name, String.class, () -> {
+            journal.record(id, "call:" + name);
+            service.getObject().runActions(operation.path("actions"));
+            return "done:" + name;
+        });
+    }
+
+    private static Signal<String> findSignal(JsonNode fields) {
+        return Signal.of(fields.path("name").asText(), String.class);
+    }
+
+    private static Duration readDuration(JsonNode fields, String name) {
+        return Duration.ofMillis(fields.get(name).asLong());
+    }
+}
