@@ -20,6 +20,7 @@ enum sm_wait_reason {
     SM_WAIT_RETRY,           /* the back-off before the next attempt */
     SM_WAIT_CONCURRENCY,     /* the call is due, and needs a slot */
     /* Only the executor gives these. */
+    SM_WAIT_CLOSED,     /* its namespace is closed, as after a restore */
     SM_WAIT_PAUSE,      /* of the prefix or business type `target` */
     SM_WAIT_BREAKER,    /* of the host or path `target` */
     SM_WAIT_CALL_LIMIT, /* of the prefix `target` */

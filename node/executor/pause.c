@@ -57,16 +57,19 @@ void pauses_refresh(struct executor *ex)
     s->paused_us = INT64_MAX;
 }
 
+bool pauses_is_closed(const struct executor *ex, const struct sm_work *work)
+{
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    return sm_withholds_call(ex->config.sm, ns, bytes_equal(work->mode, bytes_of("MESSAGE")));
+}
+
 bool pauses_find(const struct executor *ex, const struct place *place, const struct sm_work *work,
                  struct assent_bytes *found)
 {
     const struct schedule *s = &ex->schedule;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
-    if (sm_withholds_call(ex->config.sm, ns, bytes_equal(work->mode, bytes_of("MESSAGE")))) {
-        *found = bytes_of("its closed namespace");
-        return true;
-    }
     for (uint32_t i = 0; i < s->pauses_n; i++) {
         const struct pause *p = &s->pauses[i];
         const struct assent_bytes target = {p->target, p->size};
@@ -85,7 +88,7 @@ bool pauses_hold(struct executor *ex, const struct place *place, const struct sm
 {
     struct schedule *s = &ex->schedule;
     struct assent_bytes target;
-    if (!pauses_find(ex, place, work, &target))
+    if (!pauses_is_closed(ex, work) && !pauses_find(ex, place, work, &target))
         return false;
     s->paused_us = MIN(s->paused_us, work->due_us);
     return true;

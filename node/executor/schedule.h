@@ -225,6 +225,8 @@ void call_limit_release(struct call_limit *limit);
 
 /* Load the pauses from the state if they have changed. */
 void pauses_refresh(struct executor *ex);
+/* Is the namespace of this loaded work closed, as after a restore? */
+bool pauses_is_closed(const struct executor *ex, const struct sm_work *work);
 /* Does a pause apply to this loaded work?  Then `found` is its prefix or business type. */
 bool pauses_find(const struct executor *ex, const struct place *place, const struct sm_work *work,
                  struct assent_bytes *found);

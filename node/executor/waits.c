@@ -44,6 +44,10 @@ static void explain_call(struct executor *ex, struct sm_wait *wait, struct place
         const bool connects = started->database != NULL && databases_lacks_connection(started->database);
         wait->reason = connects ? SM_WAIT_CONNECTION : SM_WAIT_RESPONSE;
         wait->until_us = 0;
+    } else if (pauses_is_closed(ex, work)) {
+        wait->reason = SM_WAIT_CLOSED;
+        wait->target = (struct assent_bytes){NULL, 0};
+        wait->until_us = 0;
     } else if (pauses_find(ex, place, work, &wait->target)) {
         wait->reason = SM_WAIT_PAUSE;
         wait->until_us = 0;

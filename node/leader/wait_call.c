@@ -31,6 +31,7 @@ static const struct {
     [SM_WAIT_DELAY] = {"DELAY", "the end of the delay before the call to", NULL},
     [SM_WAIT_RETRY] = {"RETRY", "the next attempt to call", NULL},
     [SM_WAIT_CONCURRENCY] = {"CONCURRENCY", "a free slot to call", NULL},
+    [SM_WAIT_CLOSED] = {"CLOSED", "an operator to open its closed namespace", NULL},
     [SM_WAIT_PAUSE] = {"PAUSE", "an operator to end the pause of", NULL},
     [SM_WAIT_BREAKER] = {"BREAKER", "the open circuit breaker of", NULL},
     [SM_WAIT_CALL_LIMIT] = {"CALL_LIMIT", "the call limit of", NULL},

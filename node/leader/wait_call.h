@@ -5,6 +5,6 @@
 /* The reasons as the API names them. */
 #define WAIT_CALL_REASONS                                                                                    \
     "UNKNOWN APPLICATION OPERATOR LOCK CHILD PARENT ORDERING_KEY ACKNOWLEDGEMENT DELAY RETRY CONCURRENCY "   \
-    "PAUSE BREAKER CALL_LIMIT CONNECTION RESPONSE"
+    "CLOSED PAUSE BREAKER CALL_LIMIT CONNECTION RESPONSE"
 
 #endif /* NODE_WAIT_CALL_H */

@@ -27,6 +27,9 @@
 /* Subjects without an identity that the log has named, each in a place that its hash selects. */
 #define UNKNOWN_SUBJECTS_MAX 256
 
+/* The console recognizes the beginning of this sentence. */
+#define CLOSED_AFTER_RESTORE \
+    "the cluster is closed after a restore: log in with the token in a node's DATA/" RESTORE_TOKEN_FILE
 #define RESTORE_TOKEN_EXPIRED "the restore token has expired, because the cluster is open"
 
 struct refusals {
@@ -135,9 +138,7 @@ static void become(struct principal *p, const struct principal *known)
 {
     p->stored = true;
     p->known = known->grants > 0;
-    p->refusal = p->known ? NULL
-                          : "the cluster is closed after a restore: log in with the token in a node's "
-                            "DATA/" RESTORE_TOKEN_FILE;
+    p->refusal = p->known ? NULL : CLOSED_AFTER_RESTORE;
     p->version = known->version;
     p->grants = known->grants;
     memcpy(p->name, known->name, sizeof p->name);
@@ -216,6 +217,8 @@ static void login_by_token(struct access *a, struct assent_bytes token, struct p
             become_admin(out, SOURCE_RESTORE_TOKEN, "restore-token");
     } else if (a->files.jwt_keys != NULL && signed_is(token)) {
         login_by_signature(a, token, out);
+    } else if (a->has_restore_token && is_closed(a->node)) { /* it may be newer than the backup */
+        out->refusal = CLOSED_AFTER_RESTORE "; this one is not known here";
     }
 }
 
