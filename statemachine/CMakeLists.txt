@@ -109,8 +109,10 @@ add_library(assent_statemachine STATIC
     transactions/unverified.c
     transactions/fate.c
     transactions/history.c
+    transactions/story.c
     transactions/operator/action_query.c
     transactions/operator/cause.c
+    transactions/operator/fingerprint.c
     transactions/operator/preview.c
     transactions/operator/import.c
     transactions/message/message.c

@@ -60,6 +60,7 @@ static const struct record_shape *find_element_shape(struct assent_bytes name)
     } lists[] = {
         {"timeline", {"timeUs event by branch subject before after reason", "", 0}},
         {"steps", {"branch op status data recordedUs", "", 0}},
+        {"story", {"event timeUs rank", "", 0}},
         {"statements", {"sql any", "", 0}},
     };
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)

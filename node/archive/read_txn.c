@@ -61,7 +61,7 @@ static int write_branches(struct archive_read *read, struct codec_writer *out)
         "branch status outcome actionUrl compensateUrl confirmUrl cancelUrl resource preparedId statements "
         "action acknowledgeUs payload payloadBase64 keyBase64 tombstone "
         "timeoutMs retryBaseMs retryCapMs retryFactor retryJitter retryLimit "
-        "attempts lastError nextDueUs registeredUs finishedUs ranUs failure undo skipped headers "
+        "attempts lastError nextDueUs registeredUs finishedUs ranUs failure undo skipped story headers "
         "resultKind result useResults",
         "", 0};
     int n = 0;

@@ -177,7 +177,7 @@ struct databases_request *databases_run(struct databases *db, struct assent_byte
 
 /* Run one query on PostgreSQL, in a read-only transaction whose search path is `schema`.  The server too ends
  * it at the timeout.  It leaves a quarter of the pool to other requests.  Everything is copied. */
-#define DATABASES_QUERY_ARGS_MAX 20
+#define DATABASES_QUERY_ARGS_MAX 21
 struct databases_query {
     struct assent_bytes resource, schema, sql;
     const struct assent_bytes *args; /* texts of the placeholders; a `base` of NULL is SQL's NULL */

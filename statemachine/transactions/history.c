@@ -1,6 +1,7 @@
 /* Records the history of a branch, and completes it from the branch's progress when it is shown. */
 #include "statemachine/transactions/history.h"
 
+#include "common/codec/bytes.h"
 #include "common/codec/mask.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
@@ -16,11 +17,17 @@ static void set_failure(struct branch_history *history, struct assent_bytes text
         memcpy(history->failure, text.base, text.size);
 }
 
+bool history_has_timeout(const struct branch_history *history)
+{
+    const struct assent_bytes failure = {history->failure, history->failure_size};
+    return history->has_failed && bytes_have_prefix(failure, bytes_of("no acknowledgement within "));
+}
+
 static void copy_ended_run(struct branch_history *history, const struct branch_progress *p)
 {
     const bool has_ended =
         p->status == BRANCH_EXECUTED || p->status == BRANCH_TRIED || p->status == BRANCH_FAILED;
-    if (has_ended && history->ran_us == 0 && history->skipped == 0)
+    if (has_ended && (history->ran_us == 0 || history_has_timeout(history)) && history->skipped == 0)
         history->ran_us = p->finished_us;
     if (p->status == BRANCH_FAILED || (p->status == BRANCH_ACCEPTED && p->action == SM_OUTCOME_FAILURE))
         set_failure(history, p->error);
@@ -33,8 +40,20 @@ void history_note_run(const struct apply *a, struct branch_progress *p)
     if (a->level < LEVEL_STEP_HISTORY)
         return;
     copy_ended_run(&p->history, p);
-    if ((p->status == BRANCH_EXECUTING || p->status == BRANCH_TRYING) && p->error.size > 0)
-        set_failure(&p->history, p->error);
+    if ((p->status != BRANCH_EXECUTING && p->status != BRANCH_TRYING) || p->error.size == 0)
+        return;
+    const bool had_timeout = history_has_timeout(&p->history);
+    set_failure(&p->history, p->error);
+    if (had_timeout && !history_has_timeout(&p->history)) /* a later attempt has no result */
+        p->history.ran_us = 0;
+}
+
+void history_note_timeout(const struct apply *a, struct branch_progress *p)
+{
+    if (a->level < LEVEL_STEP_HISTORY)
+        return;
+    set_failure(&p->history, p->error);
+    p->history.ran_us = a->now_us;
 }
 
 void history_note_late_success(const struct apply *a, struct branch_progress *p)
@@ -142,8 +161,10 @@ static enum branch_undo infer_undo(const struct txn *t, const struct branch_plan
 struct history_view history_make_view(const struct txn *t, const struct branch_plan *plan,
                                       const struct branch_progress *p)
 {
-    struct history_view view = {.is_shown = has_history(t, plan), .facts = p->history};
-    if (is_run_by_cluster(t, plan))
+    struct history_view view = {.is_shown = has_history(t, plan),
+                                .is_run_by_cluster = is_run_by_cluster(t, plan),
+                                .facts = p->history};
+    if (view.is_run_by_cluster)
         copy_ended_run(&view.facts, p);
     else /* the application runs it as soon as it is registered */
         view.facts.ran_us = plan->registered_us;

@@ -15,6 +15,8 @@
 void history_note_run(const struct apply *a, struct branch_progress *p);
 /* The action's success is acknowledged after its saga has turned back. */
 void history_note_late_success(const struct apply *a, struct branch_progress *p);
+/* The wait for the action's acknowledgement has ended with the error in `p`. */
+void history_note_timeout(const struct apply *a, struct branch_progress *p);
 void history_note_undo(const struct apply *a, struct branch_progress *p, enum branch_undo undo);
 void history_note_report(const struct apply *a, struct branch_progress *p, const struct report *r);
 void history_note_skip(const struct apply *a, struct branch_progress *p, enum sm_op op);
@@ -25,10 +27,13 @@ void history_store_failure(struct apply *a, struct assent_bytes xid);
 /* What a query shows of it. */
 struct history_view {
     bool is_shown; /* false: it is another kind of branch */
+    bool is_run_by_cluster;
     struct branch_history facts;
 };
 struct history_view history_make_view(const struct txn *t, const struct branch_plan *plan,
                                       const struct branch_progress *p);
+/* Is the failure a missing acknowledgement?  `ran_us` is then the end of that wait. */
+bool history_has_timeout(const struct branch_history *history);
 uint32_t history_count_pairs(const struct history_view *view);
 void history_show(struct apply *a, const struct history_view *view);
 

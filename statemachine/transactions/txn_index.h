@@ -110,6 +110,7 @@ struct txn_filter {
     struct assent_bytes prefix;               /* of the xid or the business key */
     struct assent_bytes text;                 /* part of the reason or of the last error; empty: any */
     struct assent_bytes owner;                /* empty: any */
+    struct assent_bytes kind;                 /* empty: any; else as txn_name_kind() */
     const struct wait_filter *waits;          /* of a query; NULL: any */
     bool failing;
     int64_t next_after_us; /* 0: any; else its next call is due later */
@@ -130,6 +131,8 @@ bool txn_filter_matches(struct store_txn *store, const struct txn_filter *f, str
 typedef void (*txn_found_fn)(void *data, struct assent_bytes xid, const struct txn *t);
 bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn found, void *data,
               struct txn_place *next);
+/* One of WORDS_KIND: what users call it.  That is its mode, unless the mode only carries it. */
+const char *txn_name_kind(const struct txn *t);
 /* A head's pairs, as one and many are shown; reason and error are cut at `text_max` bytes. */
 uint32_t txn_count_head_pairs(const struct txn *t);
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,

@@ -7,6 +7,7 @@
 #include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/result.h"
+#include "statemachine/transactions/story.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
@@ -23,6 +24,11 @@ static_assert(SHOWN_BYTES_MAX + 2 * ASSENT_PAYLOAD_BYTES_MAX < ASSENT_FRAME_BYTE
 static bool has_only_saga_steps(const struct txn *t)
 {
     return t->mode == TXN_MODE_TCC && t->steps && t->confirmable == 0;
+}
+
+const char *txn_name_kind(const struct txn *t)
+{
+    return txn_mode_name(has_only_saga_steps(t) ? TXN_MODE_SAGA : t->mode);
 }
 
 uint32_t txn_count_head_pairs(const struct txn *t)
@@ -60,7 +66,7 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
 static size_t plan_size(const struct branch_plan *p)
 {
     return p->payload.size + p->headers.size + p->url[p->forward].size + p->url[p->forward + 1].size +
-           p->content.key_base64.size + p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 704 +
+           p->content.key_base64.size + p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 864 +
            (database_has(p) ? p->statements.size + DATABASE_VIEW_BYTES : 0);
 }
 
@@ -114,7 +120,7 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     const struct history_view history = history_make_view(t, &plan, &p);
     codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) +
                           result_branch_pairs(a->txn, xid, ordinal, &plan) + plan.is_step +
-                          content_count_pairs(&plan) + history_count_pairs(&history));
+                          content_count_pairs(&plan) + history_count_pairs(&history) + history.is_shown);
     codec_pair_text(a->out, "branch", plan.name);
     if (plan.is_step)
         codec_pair_text(a->out, "step", plan.step);
@@ -139,6 +145,8 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     wall_pair(a->wall, a->out, "registeredUs", plan.registered_us);
     wall_pair(a->wall, a->out, "finishedUs", p.finished_us);
     history_show(a, &history);
+    if (history.is_shown)
+        story_write_pair(a, t, ordinal, &plan, &p, &history);
     uint32_t n = 0;
     struct assent_bytes name, value, headers = plan.headers;
     while (sm_work_header(&headers, &name, &value))

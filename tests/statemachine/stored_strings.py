@@ -15,7 +15,7 @@ from pathlib import Path
 LIST = "tests/golden/stored_strings.txt"
 # Nothing in these reaches a result or a row, except the names of fields, which test_golden pins.
 NOT_STORED = ("statemachine/store/", "common/codec/commands/", "common/image.", "common/mark.", "common/planted.",
-              "common/error.", "include/assent/error.h",
+              "common/error.", "include/assent/error.h", "statemachine/transactions/story.",
               *(f"statemachine/transactions/operator/{name}." for name in ("action_query", "cause", "preview")))
 LITERAL = r'"(?:\\.|[^"\\\n])*"'
 COMMENT = r"/\*.*?\*/|//[^\n]*"

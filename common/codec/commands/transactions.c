@@ -292,8 +292,9 @@ static const struct field evidence_fields[] = {
     [EVIDENCE_DETAIL] = TEXT("detail", 0, EVIDENCE_DETAIL_BYTES_MAX),
     END,
 };
-#define OVERRIDE BOOL("override", 0)
-#define EVIDENCE OBJECTS("evidence", FIELD_INTERNAL | FIELD_VOLATILE, ASSENT_PAGE_ROWS_MAX, evidence_fields)
+#define OVERRIDE  BOOL("override", 0)
+#define EVIDENCE  OBJECTS("evidence", FIELD_INTERNAL | FIELD_VOLATILE, ASSENT_PAGE_ROWS_MAX, evidence_fields)
+#define PREVIEWED TEXT("state", SINCE(LEVEL_PREVIEWED_ACTIONS), WORD_BYTES_MAX)
 static const struct field txn_act_fields[] = {
     [TXN_ACT_XID] = XID("xid", REQ),
     [TXN_ACT_ACT] = WORD("act", REQ, "retry skip force pause resume back settle"),
@@ -303,6 +304,7 @@ static const struct field txn_act_fields[] = {
     [TXN_ACT_DECISION] = DECISION,
     [TXN_ACT_OVERRIDE] = OVERRIDE,
     [TXN_ACT_EVIDENCE] = EVIDENCE,
+    [TXN_ACT_STATE] = PREVIEWED,
     END,
 };
 static const struct field txn_resolve_fields[] = {
@@ -334,12 +336,14 @@ static const struct field txn_correct_fields[] = {
     [TXN_CORRECT_URL] = TEXT("url", 0, ASSENT_URL_BYTES_MAX),
     [TXN_CORRECT_PAYLOAD] = BODY("payload", 0),
     [TXN_CORRECT_PAYLOAD_BASE64] = PAYLOAD_BASE64,
+    [TXN_CORRECT_STATE] = PREVIEWED,
     END,
 };
 static const struct field previewed_fields[] = {
     [PREVIEWED_XID] = TEXT("xid", FIELD_NAME | REQ, ASSENT_XID_BYTES_MAX),
     [PREVIEWED_CREATED_US] = UINT("createdUs", REQ, 0),
     [PREVIEWED_STATUS] = WORD("status", 0, WORDS_STATUS),
+    [PREVIEWED_STATE] = PREVIEWED,
     END,
 };
 static const struct field txn_act_many_fields[] = {
@@ -548,6 +552,7 @@ static const struct field query_txn_list_fields[] = {
     [QUERY_TXN_LIST_STEP] = NAME("step", 0),
     [QUERY_TXN_LIST_OVERDUE_MS] = UINT("overdueMs", 0, TIME_MS_MAX),
     [QUERY_TXN_LIST_TEXT] = TEXT("text", 0, TEXT_BYTES_MAX),
+    [QUERY_TXN_LIST_KIND] = WORD("kind", 0, WORDS_KIND),
     END};
 static const struct field query_txn_actions_fields[] = {
     [QUERY_TXN_ACTIONS_XID] = XID("xid", REQ),
@@ -561,6 +566,7 @@ static const struct field query_txn_actions_many_fields[] = {
                                      .kind = FIELD_LIST,
                                      .flags = REQ | FIELD_NAME,
                                      .max = ASSENT_PAGE_ROWS_MAX},
+    [QUERY_TXN_ACTIONS_MANY_REPORT] = BOOL("report", 0),
     END,
 };
 static const struct field query_txn_counts_fields[] = {[QUERY_TXN_COUNTS_ALL] = BOOL("all", 0), END};

@@ -280,7 +280,8 @@ enum {
     TXN_ACT_BRANCH,
     TXN_ACT_DECISION, /* of settle */
     TXN_ACT_OVERRIDE,
-    TXN_ACT_EVIDENCE
+    TXN_ACT_EVIDENCE,
+    TXN_ACT_STATE /* that a preview has shown */
 };
 /* What the leader has found in the databases, for one transaction (statemachine/evidence.h).  In each
  * command the list of these follows `override`. */
@@ -309,7 +310,8 @@ enum {
     TXN_CORRECT_BRANCH,
     TXN_CORRECT_URL,
     TXN_CORRECT_PAYLOAD,
-    TXN_CORRECT_PAYLOAD_BASE64
+    TXN_CORRECT_PAYLOAD_BASE64,
+    TXN_CORRECT_STATE
 };
 /* From number TXN_ACT_MANY_FILTER on as QUERY_TXN_LIST. */
 enum { TXN_ACT_MANY_ACT, TXN_ACT_MANY_BY, TXN_ACT_MANY_REASON, TXN_ACT_MANY_FILTER };
@@ -317,7 +319,7 @@ enum { TXN_ACT_MANY_ACT, TXN_ACT_MANY_BY, TXN_ACT_MANY_REASON, TXN_ACT_MANY_FILT
 #define TXN_ACT_MANY_OVERRIDE 18
 #define TXN_ACT_MANY_EVIDENCE 19
 #define TXN_ACT_MANY_ONLY     20 /* the rows of a preview: no other transaction is affected */
-enum { PREVIEWED_XID, PREVIEWED_CREATED_US, PREVIEWED_STATUS };
+enum { PREVIEWED_XID, PREVIEWED_CREATED_US, PREVIEWED_STATUS, PREVIEWED_STATE };
 enum { TOPIC_TOPIC, TOPIC_URL, TOPIC_REMARK };
 /* Who and why, for the record, after each command's own fields. */
 enum { TOPIC_SUBSCRIBE_BY = TOPIC_REMARK + 1, TOPIC_SUBSCRIBE_REASON };
@@ -477,7 +479,8 @@ enum {
     QUERY_TXN_LIST_WAITING_FOR,
     QUERY_TXN_LIST_STEP,       /* unfinished, and this branch is in progress or has failed */
     QUERY_TXN_LIST_OVERDUE_MS, /* unfinished, and some of its work has been due for so long */
-    QUERY_TXN_LIST_TEXT        /* part of the reason or of the last error */
+    QUERY_TXN_LIST_TEXT,       /* part of the reason or of the last error */
+    QUERY_TXN_LIST_KIND
 };
 static_assert(TXN_ACT_MANY_FILTER + QUERY_TXN_LIST_NR == TXN_ACT_MANY_DECISION,
               "stored positions never move");
@@ -487,7 +490,7 @@ enum {
     QUERY_TXN_ACTIONS_BRANCH,
     QUERY_TXN_ACTIONS_OVERRIDE
 };
-enum { QUERY_TXN_ACTIONS_MANY_XIDS };
+enum { QUERY_TXN_ACTIONS_MANY_XIDS, QUERY_TXN_ACTIONS_MANY_REPORT };
 #define WORDS_ACTION "commit rollback continue reviewed retry resume pause back force correct skip"
 enum { QUERY_TXN_COUNTS_ALL };
 enum { QUERY_NAMESPACES_AFTER, QUERY_NAMESPACES_LIMIT };

@@ -132,6 +132,11 @@ SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("s
         WORD_IF("outcome", WORDS_OUTCOME), MAYBE(BOOL, "sagaSteps")
 
 SHAPE(statement, "StatementShown", TEXT("sql"), BOOL("any"));
+SHAPE(story_event, "StoryEvent",
+      WORD("event", "STARTED RAN WAITING ACKNOWLEDGED REFUSED FAILED TIMED_OUT UNACKNOWLEDGED NO_RESULT "
+                    "SKIPPED CONFIRMED CONFIRM_SKIPPED UNDONE NO_WORK COMPENSATED STAYS MAY_STAY "
+                    "UNDO_SKIPPED UNDO_IMPOSSIBLE"),
+      TIME("timeUs"), {"rank", ANSWER_INT});
 SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("outcome", WORDS_OUTCOME),
       MAYBE(TEXT, "confirmUrl"), MAYBE(TEXT, "cancelUrl"), MAYBE(TEXT, "actionUrl"),
       MAYBE(TEXT, "compensateUrl"), MAYBE(TEXT, "resource"), MAYBE(TEXT, "preparedId"),
@@ -141,7 +146,8 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"), TIME("nextDueUs"),
       TIME("registeredUs"), TIME("finishedUs"), MAYBE(TIME, "ranUs"), MAYBE(TEXT, "failure"),
       {"undo", ANSWER_TEXT, ANSWER_MAYBE, "UNDONE NO_WORK UNKNOWN NO_COMPENSATION SKIPPED IMPOSSIBLE"},
-      {"skipped", ANSWER_TEXT, ANSWER_MAYBE, "action try confirm"}, {"headers", ANSWER_TEXTS},
+      {"skipped", ANSWER_TEXT, ANSWER_MAYBE, "action try confirm"},
+      {"story", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &story_event}, {"headers", ANSWER_TEXTS},
       {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
       MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"), MAYBE(TEXT, "step"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
@@ -174,10 +180,15 @@ SHAPE(action_preview, "ActionPreview", WORD("action", WORDS_ACTION), BOOL("hasEf
       BOOL("checksEvidence"), LIST("calls", planned_call), BOOL("complete"), WORD_IF("status", WORDS_STATUS),
       WORD_IF("outcome", WORDS_OUTCOME), CAUSE("warning"));
 SHAPE(actions, "TransactionActions", TEXT("xid"), WORD("status", WORDS_STATUS),
-      WORD_IF("outcome", WORDS_OUTCOME), WORD_IF("decidedBy", "CALLER SENDER"), CAUSE("cause"),
-      CAUSE("lastFailure"), LIST("pending", pending_call), UINT("branchesOmitted"),
+      WORD_IF("outcome", WORDS_OUTCOME), WORD_IF("decidedBy", "CALLER SENDER"), MAYBE(TEXT, "state"),
+      CAUSE("cause"), CAUSE("lastFailure"), LIST("pending", pending_call), UINT("branchesOmitted"),
       LIST("actions", action_preview));
-SHAPE(with_actions, "TransactionWithActions", HEAD, {"actions", ANSWER_NAMES});
+SHAPE(action_warning, "ActionWarning", WORD("action", WORDS_ACTION), WORD("outcome", WORDS_OUTCOME),
+      CAUSE("warning"));
+SHAPE(with_actions, "TransactionWithActions", HEAD, {"actions", ANSWER_NAMES},
+      {"decidedBy", ANSWER_TEXT, ANSWER_MAYBE | ANSWER_EMPTY, "CALLER SENDER"}, MAYBE(TEXT, "state"),
+      CAUSE("cause"), CAUSE("lastFailure"),
+      {"warnings", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &action_warning});
 SHAPE(bulk_actions, "BulkActions", LIST("transactions", with_actions), UINT("examined"));
 SHAPE(tree_node, "TreeNode", TEXT("xid"), TEXT("parent"), UINT("depth"), WORD("status", WORDS_STATUS),
       WORD("mode", WORDS_MODE), TEXT("businessType"), TEXT("businessKey"), TEXT("reason"),

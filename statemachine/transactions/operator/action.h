@@ -22,6 +22,7 @@ struct order {
     struct assent_bytes by, branch, why;
     struct assent_bytes decision; /* of settle */
     struct assent_bytes change;   /* of correct, for the audit log */
+    struct assent_bytes state;    /* that its preview showed (fingerprint.h); empty: any */
     uint32_t override_at; /* the position of that field, which the evidence follows; 0: there is none */
 };
 

@@ -3,6 +3,7 @@
 #include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/operator/cause.h"
+#include "statemachine/transactions/operator/fingerprint.h"
 #include "statemachine/transactions/operator/preview.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
@@ -10,6 +11,7 @@
 #define BUDGET            20000 /* of one query, as draft_measure_cost() counts: a few milliseconds */
 #define PREVIEWED_MAX     1000u /* branches; of more, only an action that is named is previewed */
 #define PENDING_BYTES_MAX (1024u * 1024)
+#define ROWS_BYTES_MAX    (3u * 1024 * 1024)
 
 /* The decisions of `settle` are actions of their own here. */
 static const struct action {
@@ -150,10 +152,15 @@ static void write_pending_calls(struct subject *s)
 
 /* ---- one transaction ---- */
 
+static bool leaves_outcome(const struct subject *s, const struct preview *p)
+{
+    return p->after.outcome != TXN_OUTCOME_NONE && p->after.outcome != s->t.outcome;
+}
+
 static void write_preview(const struct subject *s, const struct action *action, struct preview *p,
                           struct codec_writer *out)
 {
-    const bool is_flagged = p->after.outcome != TXN_OUTCOME_NONE && p->after.outcome != s->t.outcome;
+    const bool is_flagged = leaves_outcome(s, p);
     const bool has_effect = action->act != ACT_RETRY || !p->is_complete || p->n_calls > 0 ||
                             p->after.status != s->t.status ||
                             p->after.message.delayed != s->t.message.delayed;
@@ -210,6 +217,23 @@ static const char *name_decider(const struct txn *t)
     return find_whole_call(t, &call) && call.op == SM_OP_QUERY ? "SENDER" : "";
 }
 
+/* A cluster below LEVEL_PREVIEWED_ACTIONS would refuse an action that names a state, so it gives none. */
+static uint32_t count_report_pairs(const struct subject *s)
+{
+    return 1u + (s->a->level >= LEVEL_PREVIEWED_ACTIONS) + (s->t.reason.size > 0) + (s->t.error.size > 0);
+}
+
+static void write_report(const struct subject *s, struct codec_writer *out)
+{
+    codec_pair_cstr(out, "decidedBy", name_decider(&s->t));
+    if (s->a->level >= LEVEL_PREVIEWED_ACTIONS) {
+        const struct fingerprint state = fingerprint_make(s->a->txn, s->xid, &s->t);
+        codec_pair_cstr(out, "state", state.text);
+    }
+    cause_write_pair(out, "cause", s->t.reason);
+    cause_write_pair(out, "lastFailure", s->t.error);
+}
+
 int query_txn_actions(struct apply *a)
 {
     struct subject s = {.a = a, .xid = arg_bytes(a->command, QUERY_TXN_ACTIONS_XID), .budget = BUDGET};
@@ -219,13 +243,11 @@ int query_txn_actions(struct apply *a)
         return refuse(a, ASSENT_INVALID, "action: one of %s", WORDS_ACTION);
     if (!txn_load(a->txn, s.xid, &s.t))
         return txn_not_found(a, s.xid);
-    codec_map(a->out, 7u + (s.t.reason.size > 0) + (s.t.error.size > 0));
+    codec_map(a->out, 6u + count_report_pairs(&s));
     codec_pair_text(a->out, "xid", scoped_name(s.xid, NULL));
     codec_pair_cstr(a->out, "status", txn_status_name(s.t.status));
     codec_pair_cstr(a->out, "outcome", txn_outcome_name(s.t.outcome));
-    codec_pair_cstr(a->out, "decidedBy", name_decider(&s.t));
-    cause_write_pair(a->out, "cause", s.t.reason);
-    cause_write_pair(a->out, "lastFailure", s.t.error);
+    write_report(&s, a->out);
     write_pending_calls(&s);
     write_actions(&s);
     return ASSENT_OK;
@@ -241,8 +263,39 @@ static bool is_allowed_in_bulk(struct subject *s, const struct action *action)
                                            preview_allows_in_bulk(s->a, s->xid, &order, &s->budget));
 }
 
+/* False: the action leaves no outcome. */
+static bool write_warning(struct subject *s, const struct action *action, struct codec_writer *out)
+{
+    const struct order order = make_order(action, bytes_of(""));
+    struct preview p;
+    const bool warns =
+        preview_action(s->a, s->xid, &order, &s->budget, &p) == ASSENT_OK && leaves_outcome(s, &p);
+    codec_writer_close(&p.calls);
+    if (!warns)
+        return false;
+    codec_map(out, 2u + (p.after.error.size > 0));
+    codec_pair_cstr(out, "action", action->name);
+    codec_pair_cstr(out, "outcome", txn_outcome_name(p.after.outcome));
+    cause_write_pair(out, "warning", p.after.error);
+    return true;
+}
+
+static void write_warnings(struct subject *s, struct codec_writer *out)
+{
+    struct codec_writer rows;
+    uint32_t n = 0;
+    codec_writer_init(&rows);
+    for (size_t i = 0; i < ACTIONS; i++) {
+        const enum act act = actions[i].act;
+        if ((act == ACT_BACK || act == ACT_FORCE || act == ACT_SETTLE) && is_allowed(s, &actions[i], NULL))
+            n += write_warning(s, &actions[i], &rows);
+    }
+    write_list(out, "warnings", n, &rows);
+}
+
 static void write_row(struct subject *s, struct codec_writer *out)
 {
+    const bool has_report = arg_bool(s->a->command, QUERY_TXN_ACTIONS_MANY_REPORT, false);
     struct codec_writer names;
     uint32_t n = 0;
     codec_writer_init(&names);
@@ -252,9 +305,14 @@ static void write_row(struct subject *s, struct codec_writer *out)
             n++;
         }
     }
-    codec_map(out, txn_count_head_pairs(&s->t) + 1);
+    codec_map(out, txn_count_head_pairs(&s->t) + 1 + (has_report ? count_report_pairs(s) + 1 : 0));
     txn_write_head(s->a, out, s->xid, &s->t, TXN_LISTED_BYTES_MAX);
     write_list(out, "actions", n, &names);
+    if (!has_report)
+        return;
+    write_report(s, out);
+    write_warnings(s, out);
+    s->budget -= s->t.branches + s->t.children;
 }
 
 int query_txn_actions_many(struct apply *a)
@@ -267,7 +325,8 @@ int query_txn_actions_many(struct apply *a)
         if (codec_kind(codec_at(xids, i)) != CODEC_TEXT)
             return refuse(a, ASSENT_INVALID, "xids: a list of texts");
     codec_writer_init(&rows);
-    for (; examined < codec_size(xids) && s.budget > 0; examined++) {
+    for (; examined < codec_size(xids) && s.budget > 0 && codec_written(&rows).size < ROWS_BYTES_MAX;
+         examined++) {
         struct store_key xid = {.size = 0};
         if (a->command->session.ns.size > 0) {
             key_tail(&xid, a->command->session.ns);

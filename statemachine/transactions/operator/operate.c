@@ -24,6 +24,7 @@
 #include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/operator/action.h"
+#include "statemachine/transactions/operator/fingerprint.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
@@ -71,6 +72,7 @@ struct order read_order(const struct apply *a)
                               .by = arg_bytes(c, TXN_ACT_BY),
                               .branch = arg_bytes(c, TXN_ACT_BRANCH),
                               .why = arg_bytes(c, TXN_ACT_REASON),
+                              .state = arg_bytes(c, TXN_ACT_STATE),
                               .override_at = TXN_ACT_OVERRIDE};
     if (c->type == COMMAND_TXN_ACT_MANY)
         return (struct order){.act = act_by_name(a, arg_bytes(c, TXN_ACT_MANY_ACT)),
@@ -227,13 +229,25 @@ static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct 
            (database_has(&plan) || has_succeeded || (changes_payload && !has_failed));
 }
 
+static int check_state(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct order *o)
+{
+    if (o->state.size == 0)
+        return ASSENT_OK;
+    const struct fingerprint present = fingerprint_make(a->txn, xid, t);
+    if (bytes_equal(o->state, bytes_of(present.text)))
+        return ASSENT_OK;
+    return refuse(a, ASSENT_CONFLICT, "the transaction has changed since the preview");
+}
+
 int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)
 {
     char text[ACT_NR + ASSENT_NAME_BYTES_MAX + AUDIT_REASON_BYTES_MAX + 32];
     struct assent_bytes why = txn_cut_error(a, o->why);
     const struct decision decision = read_decision(a, o);
     struct decision_flag flag;
-    int rv = act_check(a, t, o->act);
+    int rv = check_state(a, xid, t, o);
+    if (rv == ASSENT_OK)
+        rv = act_check(a, t, o->act);
     if (rv == ASSENT_OK)
         rv = decision_check(a, xid, t, &decision, &flag);
     if (rv != ASSENT_OK)
@@ -448,7 +462,8 @@ int txn_correct(struct apply *a)
     struct order o = {.act = ACT_CORRECT,
                       .by = arg_bytes(c, TXN_CORRECT_BY),
                       .branch = arg_bytes(c, TXN_CORRECT_BRANCH),
-                      .why = arg_bytes(c, TXN_CORRECT_REASON)};
+                      .why = arg_bytes(c, TXN_CORRECT_REASON),
+                      .state = arg_bytes(c, TXN_CORRECT_STATE)};
     char change[AUDIT_SUBJECT_BYTES_MAX] = "";
     int rv = correct_check(a, &t);
     if (rv == ASSENT_OK && a->level >= LEVEL_CORRECTIONS)

@@ -112,6 +112,14 @@ static uint32_t find_previewed_row(const struct codec_node *rows, struct assent_
     return i;
 }
 
+/* Empty if the command names none. */
+static struct assent_bytes find_previewed_state(const struct apply *a, struct assent_bytes xid)
+{
+    const struct codec_node *rows = codec_at(a->command->args, TXN_ACT_MANY_ONLY);
+    const uint32_t i = find_previewed_row(rows, scoped_name(xid, NULL));
+    return codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_STATE));
+}
+
 /* As txn_page(), among the rows of `only` and in their order.  A transaction that is no longer what the
  * preview showed is passed over. */
 static bool find_previewed(struct apply *a, const struct txn_filter *f, struct herd *herd,
@@ -185,7 +193,7 @@ static void write_refusal(const struct apply *a, struct codec_writer *out, struc
  * was all. */
 int txn_act_many(struct apply *a)
 {
-    const struct order o = read_order(a);
+    struct order o = read_order(a);
     const struct decision decision = read_decision(a, &o);
     struct herd herd = {.n = 0};
     struct txn_place next, last;
@@ -207,7 +215,8 @@ int txn_act_many(struct apply *a)
             break;
         }
         place_of(key_bytes(&herd.xids[i]), &t, &last);
-        branches += t.branches;
+        o.state = find_previewed_state(a, key_bytes(&herd.xids[i]));
+        branches += t.branches + (o.state.size > 0 ? t.children : 0);
         if (a->level >= LEVEL_ACT_BYTES)
             bytes += measure_branches(a->txn, key_bytes(&herd.xids[i]), &t);
         a->detail[0] = '\0';

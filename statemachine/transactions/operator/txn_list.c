@@ -1,5 +1,6 @@
 /* Many transactions at a time: pages of those a filter finds, and counts. */
 #include "common/codec/broker_url.h"
+#include "common/codec/values.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/shared/archive_lookup.h"
@@ -189,6 +190,7 @@ static bool matches(const struct txn_filter *f, struct assent_bytes name, const 
     return (f->range.statuses & 1u << t->status) != 0 && (f->mode == 0 || t->mode == f->mode) &&
            (f->range.outcomes == 0 || (f->range.outcomes & 1u << t->outcome) != 0) &&
            (f->business_type.size == 0 || bytes_equal(f->business_type, t->business_type)) &&
+           (f->kind.size == 0 || bytes_equal(f->kind, bytes_of(txn_name_kind(t)))) &&
            (f->owner.size == 0 || bytes_equal(f->owner, t->owner)) &&
            (f->text.size == 0 || contains(t->reason, f->text) || contains(t->error, f->text)) &&
            (f->error.size == 0 || contains(t->error, f->error)) && (!f->failing || t->failures > 0);
@@ -307,6 +309,10 @@ int query_txn_list(struct apply *a)
     f.prefix = arg_bytes(a->command, QUERY_TXN_LIST_PREFIX);
     f.text = arg_bytes(a->command, QUERY_TXN_LIST_TEXT);
     f.owner = arg_bytes(a->command, QUERY_TXN_LIST_OWNER);
+    f.kind = arg_bytes(a->command, QUERY_TXN_LIST_KIND);
+    uint32_t position;
+    if (!values_find_word(WORDS_KIND, f.kind, &position))
+        return refuse(a, ASSENT_INVALID, "kind: one of %s", WORDS_KIND);
     struct sm_resource resource;
     if (f.resource.size > 0 && !resource_load(a->txn, f.resource, &resource))
         return refuse(a, ASSENT_NOT_FOUND, "no such resource: %.*s", (int)f.resource.size,

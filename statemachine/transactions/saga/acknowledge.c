@@ -29,6 +29,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/history.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/shrink.h"
@@ -379,6 +380,7 @@ static void acknowledge_late(struct apply *a, struct assent_bytes xid, struct tx
         p->error = (struct assent_bytes){NULL, 0};
         return;
     }
+    history_note_timeout(a, p);
     branch_move(p, BRANCH_EXECUTING);
     if (t->saga.on_failure == SAGA_RETRY) {
         saga_step_again(a, xid, t, i, plan, key_bytes(&name), p, SM_OP_ACTION, false);

@@ -189,6 +189,7 @@ static const struct {
     {COMMAND_TXN_ACT, "{'xid':'x','act':'settle','by':'ann','reason':'r','decision':'commit'}"},
     {COMMAND_TXN_ACT, "{'xid':'x','act':'back','by':'ann','reason':'r',"
                       "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
+    {COMMAND_TXN_ACT, "{'xid':'x','act':'back','by':'ann','reason':'r','state':'0f'}"},
     {COMMAND_TXN_ACT_MANY, "{'act':'retry','by':'ann','reason':'r','status':'SUSPENDED','mode':'SAGA',"
                            "'businessType':'bt','after':'1.x','limit':10,'businessKey':'bk','order':'oldest',"
                            "'fromUs':1,'toUs':2,'errorText':'e','olderThanMs':3,'failing':true}"},
@@ -253,6 +254,7 @@ static const struct {
     {COMMAND_TXN_CORRECT,
      "{'xid':'x','by':'ann','reason':'r','branch':'b','url':'http://h/c','payload':{'n':1}}"},
     {COMMAND_TXN_CORRECT, "{'xid':'x','by':'ann','reason':'r','branch':'b','payloadBase64':'AA=='}"},
+    {COMMAND_TXN_CORRECT, "{'xid':'x','by':'ann','reason':'r','branch':'b','url':'http://h/c','state':'0f'}"},
     {COMMAND_RESOURCE_PUT,
      "{'resource':'r','kind':'mariadb','address':'h:1','database':'d','user':'u','passwordFile':'/f',"
      "'passwordVariable':'V','tls':'verify','pool':8,'by':'ann','reason':'r'}"},
@@ -319,9 +321,11 @@ static const struct {
     {QUERY_TXN_LIST, "{'owner':'o'}"},
     {QUERY_TXN_LIST, "{'waitingFor':'DELAY','step':'s','overdueMs':1}"},
     {QUERY_TXN_LIST, "{'text':'t'}"},
+    {QUERY_TXN_LIST, "{'kind':'SAGA'}"},
     {QUERY_TXN_ACTIONS, "{'xid':'x','action':'skip','branch':'b'}"},
     {QUERY_TXN_ACTIONS, "{'xid':'x','action':'back','override':true}"},
     {QUERY_TXN_ACTIONS_MANY, "{'xids':['x','y']}"},
+    {QUERY_TXN_ACTIONS_MANY, "{'xids':['x'],'report':true}"},
     {QUERY_TXN_COUNTS, "{}"},
     {QUERY_TXN_COUNTS, "{'all':true}"},
     {QUERY_NAMESPACES, "{'after':'@a','limit':3}"},

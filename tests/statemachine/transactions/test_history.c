@@ -47,6 +47,21 @@ static const char *read_text(struct sm_harness *h, unsigned ordinal, const char 
     return text;
 }
 
+/* The names of its events, each followed by a space. */
+static const char *read_story(struct sm_harness *h, unsigned ordinal)
+{
+    static char text[128];
+    const struct codec_node *story = find_field(h, ordinal, "story");
+    text[0] = '\0';
+    for (uint32_t i = 0; i < codec_size(story); i++) {
+        const struct assent_bytes name = codec_as_bytes(codec_get(codec_at(story, i), "event"));
+        assert_true(codec_as_uint(codec_get(codec_at(story, i), "timeUs")) > 0);
+        (void)snprintf(text + strlen(text), sizeof text - strlen(text), "%.*s ", (int)name.size,
+                       (const char *)name.base);
+    }
+    return text;
+}
+
 static void report_success(struct sm_harness *h, const char *branch, enum sm_op op, const char *field,
                            int value)
 {
@@ -98,10 +113,12 @@ static void a_wait_records_its_timeout_and_a_late_success(void **state)
     ok(h, COMMAND_SAGA_SUBMIT,
        "{'xid':'t','onFailure':'compensate','steps':[{'acknowledgeMs':50,'compensateUrl':'http://p/c'}]}");
     sm_advance(h, 50);
+    const int64_t timed_out_us = h->now_us;
     ok(h, COMMAND_TICK, "{}");
     assert_string_equal(read_text(h, 0, "failure"), "no acknowledgement within 50 ms");
     assert_string_equal(read_text(h, 0, "undo"), "NO_WORK");
-    assert_int_equal(read_time(h, 0, "ranUs"), 0);
+    assert_int_equal(read_time(h, 0, "ranUs"), timed_out_us);
+    assert_string_equal(read_story(h, 0), "TIMED_OUT NO_WORK ");
 
     const int64_t paid_us = h->now_us;
     ok(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'01','outcome':'success'}");
@@ -222,6 +239,83 @@ static void a_viewer_gets_no_failure(void **state)
     codec_arena_close(&arena);
 }
 
+static void a_story_says_what_stays_after_a_rollback(void **state)
+{
+    static const char *const stories[] = {"RAN UNDONE ", "RAN STAYS ", "RAN UNDO_SKIPPED ",
+                                          "REFUSED NO_WORK ", ""};
+    struct sm_harness *h = *state;
+    reach_level(h, LEVEL_STEP_HISTORY);
+    ok(h, COMMAND_SAGA_SUBMIT,
+       "{'xid':'t','steps':[{" BOTH "},{'actionUrl':'http://p/a'},{" BOTH
+       "},{'actionUrl':'http://p/a'},{" BOTH "}]}");
+    report(h, "01", ACTION, SUCCESS);
+    report(h, "02", ACTION, SUCCESS);
+    report(h, "03", ACTION, SUCCESS);
+    report(h, "04", ACTION, FAILURE);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'t','act':'skip','branch':'03'," WHO "}");
+    report(h, "01", COMPENSATE, SUCCESS);
+    for (unsigned i = 0; i < 5; i++)
+        assert_string_equal(read_story(h, i), stories[i]);
+    const int64_t later_rank = read_time(h, 2, "story.1.rank");
+    assert_true(later_rank < read_time(h, 1, "story.1.rank"));
+}
+
+static void a_story_follows_an_approval_that_times_out_and_is_retried(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, LEVEL_STEP_HISTORY);
+    ok(h, COMMAND_SAGA_SUBMIT, "{'xid':'t','timeoutMs':0,'steps':[{'acknowledgeMs':1000},{" BOTH "}]}");
+    assert_string_equal(read_story(h, 0), "WAITING ");
+    sm_advance(h, 1000);
+    ok(h, COMMAND_TICK, "{}");
+    assert_string_equal(read_story(h, 0), "TIMED_OUT ");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'t','act':'retry'," WHO "}");
+    assert_string_equal(read_story(h, 0), "TIMED_OUT WAITING ");
+    sm_advance(h, 1);
+    const int64_t approved_us = h->now_us;
+    ok(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'01','outcome':'success'}");
+    assert_string_equal(read_story(h, 0), "ACKNOWLEDGED ");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'t','act':'back'," WHO "}");
+    report(h, "02", COMPENSATE, SUCCESS);
+    assert_string_equal(read_story(h, 0), "ACKNOWLEDGED STAYS ");
+    assert_int_equal(read_time(h, 0, "story.0.timeUs"), approved_us);
+    assert_string_equal(read_story(h, 1), "NO_RESULT COMPENSATED ");
+}
+
+/* The rollback of a preview that is read now. */
+static void preview_rollback(struct sm_harness *h, const char *xid, char args[160])
+{
+    (void)snprintf(args, 160, "{'xid':'%s'}", xid);
+    assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, args), ASSENT_OK);
+    const struct assent_bytes shown = codec_as_bytes(sm_node(h, "state"));
+    (void)snprintf(args, 160, "{'xid':'%s','act':'back'," WHO ",'state':'%.*s'}", xid, (int)shown.size,
+                   (const char *)shown.base);
+}
+
+static void an_action_is_refused_once_its_preview_is_outdated(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[160];
+    reach_level(h, LEVEL_PREVIEWED_ACTIONS);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'outer'}");
+    ok(h, COMMAND_SAGA_SUBMIT,
+       "{'xid':'t','parent':'outer','steps':[{" BOTH "},{" BOTH "},{" BOTH
+       "},{'acknowledgeMs':1000,'compensateUrl':'http://p/c'}]}");
+    preview_rollback(h, "t", args);
+    report(h, "01", ACTION, SUCCESS);
+    assert_int_equal(sm_run(h, COMMAND_TXN_ACT, args), ASSENT_CONFLICT);
+    preview_rollback(h, "outer", args);
+    report(h, "02", ACTION, SUCCESS);
+    assert_int_equal(sm_run(h, COMMAND_TXN_ACT, args), ASSENT_CONFLICT);
+    preview_rollback(h, "t", args);
+    ok(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'04','outcome':'success'}");
+    assert_int_equal(sm_run(h, COMMAND_TXN_ACT, args), ASSENT_CONFLICT);
+    preview_rollback(h, "t", args);
+    ok(h, COMMAND_BRANCH_REPORT,
+       "{'xid':'t','branch':'03','op':3,'attempt':0,'success':false,'error':'down'}");
+    ok(h, COMMAND_TXN_ACT, args);
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
@@ -234,6 +328,9 @@ int main(void)
         T(an_older_level_stores_no_history),
         T(a_rollback_names_the_declared_step_that_has_failed),
         T(a_viewer_gets_no_failure),
+        T(a_story_says_what_stays_after_a_rollback),
+        T(a_story_follows_an_approval_that_times_out_and_is_retried),
+        T(an_action_is_refused_once_its_preview_is_outdated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

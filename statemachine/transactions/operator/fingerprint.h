@@ -1,0 +1,19 @@
+/* The `state` of a transaction, by which an operator's action names what its preview showed.  Private to
+ * statemachine/.
+ *
+ * It changes with everything that decides which calls an action causes, and not with a failed attempt, so
+ * a transaction that is stuck keeps it.  Apply compares it, so its inputs are a format.  It is not stored,
+ * and need not survive a restore or a move. */
+#ifndef STATEMACHINE_OPERATOR_FINGERPRINT_H
+#define STATEMACHINE_OPERATOR_FINGERPRINT_H
+
+#include "statemachine/transactions/txn.h"
+
+struct fingerprint {
+    char text[16 + 1];
+};
+
+/* Reads the transaction's branches, and the heads of those nested in it. */
+struct fingerprint fingerprint_make(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
+
+#endif /* STATEMACHINE_OPERATOR_FINGERPRINT_H */
