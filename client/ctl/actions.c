@@ -119,17 +119,18 @@ static void note_allowed(const json_t *listed, const char *action, json_t *allow
         for (size_t k = 0; k < json_array_size(names); k++)
             if (json_is_string(json_array_get(names, k)) &&
                 strcasecmp(json_string_value(json_array_get(names, k)), action) == 0)
-                (void)json_object_set_new(allowed, get_text(row, "xid"), json_true());
+                (void)json_object_set_new(allowed, get_text(row, "xid"), json_deep_copy(row));
     }
 }
 
-void actions_keep_allowed(const struct ctl *ctl, const char *action, json_t *rows)
+void actions_keep_allowed(const struct ctl *ctl, const char *action, bool reports, json_t *rows)
 {
     json_t *allowed = json_object();
     bool is_known = true;
     for (size_t first = 0; first < json_array_size(rows) && is_known;) {
         struct answer a;
-        json_t *xids = json_array(), *body = json_pack("{so}", "xids", xids);
+        json_t *xids = json_array(),
+               *body = json_pack("{so so*}", "xids", xids, "report", reports ? json_true() : NULL);
         for (size_t i = first; i < json_array_size(rows) && i < first + ASSENT_PAGE_ROWS_MAX; i++)
             (void)json_array_append(xids, json_object_get(json_array_get(rows, i), "xid"));
         api_command(ctl, "/api/v1/transactions/actions", body, false, &a);
@@ -142,8 +143,45 @@ void actions_keep_allowed(const struct ctl *ctl, const char *action, json_t *row
         api_close(&a);
         json_decref(body);
     }
-    for (size_t i = json_array_size(rows); is_known && i > 0; i--)
-        if (json_object_get(allowed, get_text(json_array_get(rows, i - 1), "xid")) == NULL)
+    for (size_t i = json_array_size(rows); is_known && i > 0; i--) {
+        json_t *row = json_array_get(rows, i - 1), *present = json_object_get(allowed, get_text(row, "xid"));
+        if (present == NULL)
             (void)json_array_remove(rows, i - 1);
+        else
+            (void)json_object_update(row, present);
+    }
     json_decref(allowed);
+}
+
+/* Takes `sentence`. */
+static void count_sentence(json_t *counts, json_t *sentence)
+{
+    const char *text = json_string_value(sentence);
+    (void)json_object_set_new(counts, text,
+                              json_integer(json_integer_value(json_object_get(counts, text)) + 1));
+    json_decref(sentence);
+}
+
+void actions_show_warnings(const char *action, const json_t *rows)
+{
+    json_t *counts = json_object(), *count;
+    const char *sentence;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i), *warnings = json_object_get(row, "warnings");
+        if (get_text(row, "decidedBy")[0] != '\0')
+            count_sentence(
+                counts,
+                json_sprintf("the %s's local commit decides, and may have happened",
+                             strcmp(get_text(row, "decidedBy"), "CALLER") == 0 ? "caller" : "sender"));
+        for (size_t k = 0; k < json_array_size(warnings); k++) {
+            const json_t *w = json_array_get(warnings, k);
+            if (strcasecmp(get_text(w, "action"), action) == 0)
+                count_sentence(counts,
+                               json_sprintf("leaves the outcome %s, because %s", get_text(w, "outcome"),
+                                            explain_warning(json_object_get(w, "warning"))));
+        }
+    }
+    json_object_foreach(counts, sentence, count)
+        show_error("warning for %lld of them: %s", json_integer_value(count), sentence);
+    json_decref(counts);
 }

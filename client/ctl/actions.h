@@ -21,7 +21,10 @@ void actions_show_call(const char *prefix, const json_t *call, const char *xid);
  * if a pending branch has that name itself.  Several are a usage error. */
 enum exit_code actions_find_step(const struct ctl *ctl, const char *xid, const char *name,
                                  char out[ASSENT_NAME_BYTES_MAX + 1]);
-/* Remove the rows that do not allow this action in bulk.  If the cluster cannot tell, all stay. */
-void actions_keep_allowed(const struct ctl *ctl, const char *action, json_t *rows);
+/* Remove the rows that do not allow this action in bulk, and give the others their present values; with
+ * `reports` also their `state` and `warnings`.  If the cluster cannot tell, all stay. */
+void actions_keep_allowed(const struct ctl *ctl, const char *action, bool reports, json_t *rows);
+/* Print on stderr what the previews of these rows warn of: each sentence once, with its number of rows. */
+void actions_show_warnings(const char *action, const json_t *rows);
 
 #endif /* CTL_ACTIONS_H */

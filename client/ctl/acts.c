@@ -24,6 +24,7 @@ struct act {
     const char *verb, *xid, *by, *reason, *branch;
     const char *url, *payload; /* of correct */
     const char *decision;      /* of settle */
+    const char *state;         /* that a dry run has shown */
     bool all, override;
     struct bulk bulk;
     struct fields body;
@@ -47,7 +48,8 @@ static enum exit_code put_options(struct act *act)
     const struct {
         const char *name, *value;
     } options[] = {{"payload", act->payload}, {"by", act->by},   {"reason", act->reason},
-                   {"branch", act->branch},   {"url", act->url}, {"decision", act->decision}};
+                   {"branch", act->branch},   {"url", act->url}, {"decision", act->decision},
+                   {"state", act->state}};
     enum exit_code code = EXIT_DONE;
     for (size_t i = 0; i < sizeof options / sizeof *options && code == EXIT_DONE; i++)
         if (options[i].value != NULL)
@@ -69,6 +71,8 @@ static enum exit_code check(struct act *act)
                                  : "--by and --reason");
     if (act->xid == NULL && !act->all)
         return usage_error("'txn %s' needs an xid, or --all and filters", act->verb);
+    if (act->state != NULL && act->all)
+        return usage_error("--state is that of one transaction; for many, give a dry run's JSON to --only");
     if (one && act->all)
         return usage_error("a branch is %s in one transaction at a time", correct ? "corrected" : "skipped");
     if (one && act->branch == NULL)
@@ -89,7 +93,7 @@ static void send_action(const struct ctl *ctl, const struct act *act, const char
     free(body);
 }
 
-static enum exit_code preview_one(const struct ctl *ctl, const struct act *act)
+static enum exit_code preview_one(const struct ctl *ctl, const struct act *act, const char *title)
 {
     struct answer a;
     char branch[ASSENT_NAME_BYTES_MAX + 1] = "";
@@ -103,8 +107,11 @@ static enum exit_code preview_one(const struct ctl *ctl, const struct act *act)
     if (a.code != EXIT_DONE || ctl->json) {
         code = show_answer(ctl, &a, NULL);
     } else if (preview != NULL) {
-        (void)puts("dry run; nothing was changed");
+        (void)puts(title);
         actions_show_preview(a.data, preview);
+        const char *state = json_string_value(json_object_get(a.data, "state"));
+        if (state != NULL)
+            show_wrapped("To act only if this still holds, add --state %s", state);
     }
     if (code == EXIT_DONE && preview == NULL) {
         show_error("this is not allowed now; 'txn show' lists what is");
@@ -135,7 +142,7 @@ static enum exit_code act_on_one(const struct ctl *ctl, struct act *act)
     if (!api_escape(path, sizeof path - 16, act->xid))
         return usage_error("the xid is too long");
     if (act->bulk.dry_run)
-        return preview_one(ctl, act);
+        return preview_one(ctl, act, "dry run; nothing was changed");
     (void)snprintf(path + strlen(path), sizeof path - strlen(path), "/%s", act->verb);
     const bool is_idle = strcmp(act->verb, "retry") == 0 && !ctl->json && has_nothing_to_retry(ctl, act->xid);
     send_action(ctl, act, path, &a);
@@ -149,6 +156,8 @@ static enum exit_code act_on_one(const struct ctl *ctl, struct act *act)
     }
     if (code == EXIT_DONE)
         code = show_answer(ctl, &a, NULL);
+    if (act->state != NULL && strcmp(a.error, "CONFLICT") == 0 && !ctl->json)
+        (void)preview_one(ctl, act, "nothing was changed; this is the present preview");
     if (code == EXIT_DONE && is_idle)
         show_error("there was nothing to retry; 'txn show' says what it waits for");
     api_close(&a);
@@ -165,6 +174,7 @@ enum exit_code act_main(const struct ctl *ctl, const struct arguments *args)
         .url = arguments_get(args, "url", NULL),
         .payload = arguments_get(args, "payload", NULL),
         .decision = arguments_get(args, "decision", NULL),
+        .state = arguments_get(args, "state", NULL),
         .all = arguments_has(args, "all") || arguments_has(args, "only"),
         .override = arguments_has(args, "override"),
         .bulk = {.verb = args->command->verb,

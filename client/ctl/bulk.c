@@ -35,6 +35,12 @@ static bool is_irreversible(const struct bulk *bulk)
     return strcmp(bulk->verb, "force") == 0 || strcmp(bulk->verb, "back") == 0 || bulk->decision != NULL;
 }
 
+/* As previews name it. */
+static const char *name_action(const struct bulk *bulk)
+{
+    return bulk->decision != NULL ? bulk->decision : bulk->verb;
+}
+
 static bool has_value(const struct fields *f, const char *name, const char *json)
 {
     return strcmp(get_text(f->values, name), json) == 0;
@@ -122,7 +128,7 @@ static enum exit_code list_rows(const struct ctl *ctl, const struct bulk *bulk, 
     } while (after[0] != '\0');
     const size_t matches = json_array_size(rows);
     if (code == EXIT_DONE)
-        actions_keep_allowed(ctl, bulk->decision != NULL ? bulk->decision : bulk->verb, rows);
+        actions_keep_allowed(ctl, name_action(bulk), is_irreversible(bulk), rows);
     if (json_array_size(rows) < matches)
         show_error("matches that do not allow the action, and are left out: %zu",
                    matches - json_array_size(rows));
@@ -150,7 +156,7 @@ static enum exit_code load_rows(const char *path, json_t *rows)
     return code;
 }
 
-static void show_dry_run(const struct ctl *ctl, json_t *rows)
+static void show_dry_run(const struct ctl *ctl, const struct bulk *bulk, json_t *rows)
 {
     if (ctl->json) {
         json_t *preview = json_pack("{sO}", "transactions", rows);
@@ -163,6 +169,8 @@ static void show_dry_run(const struct ctl *ctl, json_t *rows)
     show_line("%zu match; nothing was changed", json_array_size(rows));
     if (json_array_size(rows) > 0)
         show_line("To act on exactly these, save this list with --json and give it to --only.");
+    (void)fflush(stdout);
+    actions_show_warnings(name_action(bulk), rows);
 }
 
 static bool confirm_rows(const struct ctl *ctl, const struct bulk *bulk, const json_t *rows)
@@ -176,6 +184,7 @@ static bool confirm_rows(const struct ctl *ctl, const struct bulk *bulk, const j
         show_value(rows, COLUMNS);
         (void)fflush(stdout);
     }
+    actions_show_warnings(name_action(bulk), rows);
     (void)fprintf(stderr, "'%s' cannot be undone. Apply it to %s %zu? [y/N] ", bulk->verb,
                   json_array_size(rows) == 1 ? "this" : "these", json_array_size(rows));
     return fgets(reply, sizeof reply, stdin) != NULL &&
@@ -210,9 +219,10 @@ static void put_only(struct fields *body, const json_t *rows, size_t first)
     json_t *only = json_array();
     for (size_t i = first; i < json_array_size(rows) && i < first + ASSENT_PAGE_ROWS_MAX; i++) {
         const json_t *row = json_array_get(rows, i);
-        (void)json_array_append_new(only, json_pack("{sO sO sO*}", "xid", json_object_get(row, "xid"),
+        (void)json_array_append_new(only, json_pack("{sO sO sO* sO*}", "xid", json_object_get(row, "xid"),
                                                     "createdUs", json_object_get(row, "createdUs"), "status",
-                                                    json_object_get(row, "status")));
+                                                    json_object_get(row, "status"), "state",
+                                                    json_object_get(row, "state")));
     }
     char *text = json_dumps(only, JSON_COMPACT);
     if (text == NULL)
@@ -291,7 +301,7 @@ static enum exit_code run_in_namespace(const struct ctl *ctl, const struct bulk 
     json_t *rows = json_array();
     enum exit_code code = bulk->only != NULL ? load_rows(bulk->only, rows) : list_rows(ctl, bulk, body, rows);
     if (code == EXIT_DONE && bulk->dry_run) {
-        show_dry_run(ctl, rows);
+        show_dry_run(ctl, bulk, rows);
     } else if (code == EXIT_DONE && asks && json_array_size(rows) > 0 && !confirm_rows(ctl, bulk, rows)) {
         show_error("nothing was changed");
         code = EXIT_REFUSED;

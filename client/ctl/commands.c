@@ -26,13 +26,13 @@
     "businessType businessKey owner timeoutMs customData parent headers callTimeoutMs protocol " RETRY " "
 
 /* What the actions of an operator share. */
-#define ACT_OPTIONS "by= reason= dry-run override all all-namespaces only= yes"
+#define ACT_OPTIONS "by= reason= dry-run state= override all all-namespaces only= yes"
 #define FILTERS                                                                                              \
     "status outcome mode businessType businessKey errorText failing fromUs toUs olderThanMs order limit "    \
     "after"
 #define RECORD                                                                                               \
     "--by WHO and --reason WHY are required for the audit log. --dry-run shows the calls that it would "     \
-    "make."
+    "make, and a state. With --state STATE it is refused if the transaction has changed since."
 #define STEP "NAME is a branch, or the name of a declared step. "
 #define ON_ALL                                                                                               \
     RECORD                                                                                                   \
@@ -113,14 +113,14 @@ const struct ctl_command commands_table[] = {
                  ASKS},
     {"txn", "list", "GET", BASE "/transactions", "", "list transactions, newest first",
      .columns = WAITS_LIST_COLUMNS, .show = waits_show_list,
-     .fields = "status outcome mode businessType businessKey owner prefix text errorText failing fromUs toUs "
-               "olderThanMs overdueMs waitingFor step resource order archive " PAGE,
+     .fields = "status outcome mode kind businessType businessKey owner prefix text errorText failing fromUs "
+               "toUs olderThanMs overdueMs waitingFor step resource order archive " PAGE,
      .more = "prefix matches the start of the xid or of the business key, and text a part of the reason or "
-             "of the last error. "
+             "of the last error. kind=SAGA also finds sagas of declared steps, whose mode is TCC. "
              "--all-namespaces, or -A, lists the first page of each namespace that you may see.",
      .query = QUERY_TXN_LIST, .options = "all-namespaces"},
     {"txn", "show", "GET", BASE "/transaction/{xid}", "xid",
-     "show a transaction, what it waits for, and what each action would do", .fields = "archive",
+     "show what happened to a transaction, what it waits for, and what each action would do", .fields = "archive",
      .query = QUERY_TXN, .show = transaction_show},
     {"txn", "tree", "GET", BASE "/transaction/{xid}/tree", "xid",
      "show a transaction and its nested transactions", .query = QUERY_TXN_TREE},

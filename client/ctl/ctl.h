@@ -96,6 +96,8 @@ void show_value(const json_t *v, const char *columns);
 void show_field(const char *name, int name_width, struct piece v);
 void show_block(const char *text, size_t size);
 __attribute__((format(printf, 1, 2))) void show_wrapped(const char *format, ...);
+/* As show_field(), of a plain text. */
+void show_labelled(const char *label, int label_width, const char *text);
 #define SHOW_TIME_BYTES 64
 /* Returns `out`. */
 const char *show_format_time(long long us, char out[SHOW_TIME_BYTES]);

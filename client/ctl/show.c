@@ -332,6 +332,14 @@ void show_field(const char *name, int name_width, struct piece v)
     free(text.text);
 }
 
+void show_labelled(const char *label, int label_width, const char *text)
+{
+    struct cell line = clean(text, strlen(text));
+    (void)printf("%-*s", label_width + SPACE, label);
+    put_wrapped(line.text, label_width + SPACE, label_width + SPACE);
+    free(line.text);
+}
+
 void show_block(const char *text, size_t size)
 {
     for (size_t at = 0, n; at < size; at += n + 1) {

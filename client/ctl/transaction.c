@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "client/ctl/actions.h"
-#include "client/ctl/history.h"
+#include "client/ctl/story.h"
 #include "client/ctl/waits.h"
 
 static const char *get_text(const json_t *object, const char *key)
@@ -141,13 +141,10 @@ static void show_branches(struct piece txn, const json_t *report)
     static const char *const of_branches[] = {"branch",   "step",     "status", "outcome",
                                               "attempts", "resource", NULL};
     static const char *const of_workflow[] = {"branch", "op", "status", "recordedUs", "data", NULL};
-    static const char *const of_timeline[] = {"timeUs", "event", "by", "branch", "subject", "reason", NULL};
     const struct piece branches = piece_member(txn, "branches");
     struct piece rest = piece_enter(branches), key, row;
-    show_table("timeline", piece_member(txn, "timeline"), of_timeline);
     show_table("steps", piece_member(txn, "steps"), of_workflow);
     show_table("branches", branches, of_branches);
-    history_show_branches(branches);
     while (piece_next(&rest, &key, &row))
         show_branch_texts(row, report);
 }
@@ -213,6 +210,7 @@ enum exit_code transaction_show(const struct ctl *ctl, const struct answer *a)
     } else {
         show_head(a->shown);
         explain_outcome(piece_member(a->shown, "outcome"));
+        story_show(a->shown);
         show_branches(a->shown, report);
         waits_show_own(waits);
         show_report(report);

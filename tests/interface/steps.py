@@ -61,8 +61,8 @@ def check_callbacks(cluster, url):
     history = [(branch.get("failure"), branch["undo"]) for branch in cluster.call("GET", "/transaction/order")["branches"]]
     assert history == [(None, "UNDONE"), ("sold out", "NO_WORK")], history
     shown = cluster.ctl("txn", "show", "order", check=True).stdout
-    lines = "  reserve", " +.*Z  ran", " +.*Z  undone", "  reserve", " +.*Z  failed", " +sold out", " +.*Z  had nothing to undo"
-    assert re.search("\n".join(lines), shown), shown
+    story = re.findall("Z  reserve (.*)", shown)
+    assert story == ["ran", "failed: sold out", "had nothing to undo", "was undone"], shown
 
 
 def check_queries(cluster, url):

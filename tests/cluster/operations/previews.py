@@ -299,6 +299,25 @@ def assentctl_shows_the_report(cluster: Cluster, url: str) -> None:
     c = build(cluster, url, lambda c: submit_saga(c, {"c/action": 409, "b/compensate": 500}))
     shown = run_on_terminal(cluster, "txn", "show", c.xid)
     assert "past error of c" in shown and "last error of b" in shown
+    assert shown.index("Z  a ran") < shown.index("Z  c was refused: HTTP 409") < shown.index("Z  decided")
+
+
+def assentctl_acts_only_on_what_its_preview_showed(cluster: Cluster, url: str) -> None:
+    c = build(cluster, url, lambda c: submit_saga(c, {"c/action": 202, "d/action": 500}, {"acknowledgeMs": HOUR_MS},
+                                                  businessType="previewed"))
+    state = run_on_terminal(cluster, "txn", "back", c.xid, "--dry-run").split()[-1]
+    listed = cluster.ctl("--json", "txn", "back", "--all", "businessType=previewed", "--dry-run", check=True).stdout
+    c.post("acknowledge", branch="c", outcome="success")
+    c.await_rest()
+    assert "0 acted on, 1 refused" in cluster.ctl("txn", "back", "--only", cluster.write_file("listed", listed), *WHO).stdout
+    refused = cluster.ctl("txn", "back", c.xid, "--state", state, *WHO)
+    assert refused.returncode == 1 and "changed since the preview" in refused.stderr, refused
+    assert "compensate of d" in refused.stdout and c.read_report()["status"] == "RUNNING"
+    cluster.ctl("txn", "back", c.xid, "--state", refused.stdout.split()[-1], *WHO, check=True)
+
+    c = build(cluster, url, lambda c: delegate(c, HOUR_MS))
+    warned = cluster.ctl("txn", "force", "--all", "status=PREPARING", "--dry-run", check=True).stderr
+    assert "caller's local commit decides" in warned and "leaves the outcome UNVERIFIED" in warned, warned
 
 
 def a_login_sees_only_its_part(build_folder: str, url: str) -> None:
@@ -332,6 +351,7 @@ def main() -> None:
     url = Participant(take_call).url
     with Cluster(sys.argv[1], options=PATIENT) as cluster:
         assentctl_shows_the_report(cluster, url)
+        assentctl_acts_only_on_what_its_preview_showed(cluster, url)
         each_preview_lists_the_calls_that_follow(cluster, url)
     the_same_holds_after_a_restore(sys.argv[1], url)
     a_login_sees_only_its_part(sys.argv[1], url)
