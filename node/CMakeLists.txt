@@ -105,6 +105,7 @@ add_library(assent_executor STATIC
     executor/format/answer.c
     executor/format/executor_form.c
     executor/format/executor_grpc.c
+    executor/format/executor_process.c
     executor/format/executor_result.c
     executor/format/jsonrpc.c
     executor/transport/caller.c

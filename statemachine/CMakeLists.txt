@@ -140,6 +140,13 @@ add_library(assent_statemachine STATIC
     transactions/step.c
     transactions/suspend.c
     transactions/message/topic.c
+    transactions/process/advance.c
+    transactions/process/dates.c
+    transactions/process/proceed.c
+    transactions/process/rows.c
+    transactions/process/signal.c
+    transactions/process/start.c
+    transactions/process/view.c
     transactions/two_phase.c
     transactions/txn.c
     transactions/txn_begin.c

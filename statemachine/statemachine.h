@@ -305,6 +305,8 @@ struct sm_work {
     enum sm_style style;
     enum sm_protocol protocol;
     struct assent_bytes callback_name; /* of a CALLBACK: what DTM puts into `op` */
+    /* A run or an undo of a process.  Its payload is an encoded value, in which texts may be encrypted. */
+    bool of_process;
     /* Of a branch at a registered database, whose URL is "xa://RESOURCE" or "at://RESOURCE": what its try
      * executes there, whatever the operation; walk with sm_work_statement().  Empty: somebody else tries. */
     struct assent_bytes statements;

@@ -159,8 +159,10 @@ void *command_sign(const struct command *c, const char *by, struct assent_bytes 
     uint32_t at = 0;
     while (fields[at].name != NULL && strcmp(fields[at].name, "by") != 0)
         at++;
-    /* who lets a freeze go without a name is no operator */
-    if (fields[at].name == NULL || (c->type == COMMAND_UNFREEZE && !arg_present(c, at)))
+    /* applications send these too, and name nobody */
+    const bool is_open_to_clients =
+        c->type == COMMAND_UNFREEZE || c->type == COMMAND_PROCESS_SIGNAL || c->type == COMMAND_PROCESS_CANCEL;
+    if (fields[at].name == NULL || (is_open_to_clients && !arg_present(c, at)))
         return NULL;
     struct codec_writer name;
     codec_writer_init(&name);

@@ -109,7 +109,7 @@ static bool is_own_error(struct assent_bytes error)
         /* why there is an outcome */
         "an operator has ", "the evidence did not confirm ", "the outcome is that of ",
         "the caller's local ", "the caller's database ", "a branch has written to ",
-        "the action has succeeded, but its guard row ", "after a failover or restart",
+        "the action has succeeded, but its guard row ", "after a failover or restart", "the process has ",
         "unfinished at a restore", "the lost cluster ", "cancelled after a restore",
         "delivered after a restore", "not delivered after a restore",
         NULL};
@@ -118,18 +118,23 @@ static bool is_own_error(struct assent_bytes error)
            (bytes_have_prefix(error, bytes_of("step ")) && bytes_contain(error, " was acknowledged as done"));
 }
 
+static struct assent_bytes conceal_message(struct assent_bytes message)
+{
+    return (struct assent_bytes){(const uint8_t *)PLACEHOLDER, MIN(message.size, strlen(PLACEHOLDER))};
+}
+
 struct assent_bytes conceal_error(struct assent_bytes error)
 {
-    if (is_own_error(error))
-        return conceal_response(error);
-    return (struct assent_bytes){(const uint8_t *)PLACEHOLDER, MIN(error.size, strlen(PLACEHOLDER))};
+    return is_own_error(error) ? conceal_response(error) : conceal_message(error);
 }
 
 /* Is it one of the reasons that end with ": " and an error? */
 static bool quotes_error(struct assent_bytes reason)
 {
-    static const char *const prefixes[] = {
-        "step ", "try ", "confirm of ", "cancel of ", "action of ", "compensate of ", "query", "url:", NULL};
+    static const char *const prefixes[] = {"step ",      "try ",       "confirm of ",
+                                           "cancel of ", "action of ", "compensate of ",
+                                           "query",      "url:",       "the process has failed",
+                                           NULL};
     return has_any_prefix(reason, prefixes);
 }
 
@@ -164,8 +169,9 @@ bool conceal_may_have_changed(struct assent_bytes text)
 
 static bool holds_data(struct assent_bytes key)
 {
-    static const char *const keys[] = {"headers",      "payload", "payloadBase64", "keyBase64", "customData",
-                                       "businessData", "data",    "result",        "results",   "value"};
+    static const char *const keys[] = {"headers",    "payload",      "payloadBase64", "keyBase64",
+                                       "customData", "businessData", "data",          "result",
+                                       "results",    "value",        "input",         "context"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
         if (bytes_equal(key, bytes_of(keys[i])))
             return true;
@@ -208,7 +214,8 @@ typedef struct assent_bytes (*shorten_fn)(struct assent_bytes text);
 static void conceal_text(struct codec_arena *arena, const struct codec_node *node, shorten_fn shorten)
 {
     const struct assent_bytes text = codec_as_bytes(node);
-    if (text.size == 0 || (shorten != conceal_error && memchr(text.base, ':', text.size) == NULL))
+    if (text.size == 0 ||
+        (shorten != conceal_error && shorten != conceal_message && memchr(text.base, ':', text.size) == NULL))
         return;
     void *copy = malloc(text.size);
     if (copy == NULL)
@@ -227,6 +234,12 @@ static bool is_text(const struct codec_node *map, const char *key, const char *t
 static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_node *map,
                               struct assent_bytes key)
 {
+    if (bytes_equal(key, bytes_of("message")) && is_text(map, "kind", "call"))
+        return conceal_message;
+    if (bytes_equal(key, bytes_of("error")) && codec_get(map, "journal") != NULL)
+        return conceal_error;
+    if (bytes_equal(key, bytes_of("reason")) && codec_as_bool(codec_get(map, "failed")))
+        return conceal_message;
     if (bytes_equal(key, bytes_of("reason")))
         return conceal_reason;
     if (bytes_equal(key, bytes_of("lastError")))

@@ -15,6 +15,7 @@
 #include "node/executor/discovery/discovery.h"
 #include "node/executor/executor_private.h"
 #include "node/executor/format/answer.h"
+#include "node/executor/format/executor_process.h"
 #include "node/executor/format/executor_result.h"
 #include "node/seal/seal.h"
 #include "node/seal/seal_command.h"
@@ -203,13 +204,19 @@ static bool has_step_result(const struct caller_call *http, const char *expected
 static enum sm_outcome classify_native(const struct call *c, int status, bool *unreadable)
 {
     const bool must_succeed = c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL;
-    const enum call_outcome word = must_succeed ? CALL_SUCCESS : find_word(c->http);
+    const bool queries_call = c->op == SM_OP_QUERY && c->keeps_result; /* its result is the application's */
+    struct assent_bytes result;
+    const enum call_outcome word = must_succeed || queries_call ? CALL_SUCCESS : find_word(c->http);
     const enum call_outcome outcome =
         call_outcome_classify(c->delivers_message && status == 202 ? 200 : status, word, must_succeed);
     *unreadable = word == CALL_ERROR && outcome == CALL_ERROR;
     const bool decides = outcome == CALL_SUCCESS || (outcome == CALL_FAILURE && c->op == SM_OP_QUERY);
     if (decides && c->is_step &&
         !has_step_result(c->http, outcome == CALL_SUCCESS ? "\"done\"" : "\"absent\"")) {
+        *unreadable = true;
+        return SM_OUTCOME_ERROR;
+    }
+    if (queries_call && outcome == CALL_SUCCESS && !call_find_process_result(caller_answer(c->http), &result)) {
         *unreadable = true;
         return SM_OUTCOME_ERROR;
     }
@@ -330,8 +337,14 @@ static void call_keep_result(struct call *c)
 {
     struct text value;
     assert(c->result == NULL);
+    struct assent_bytes of_call;
     text_init(&value, RESULT_BYTES_MAX);
-    c->result_kind = call_read_result(c->http, c->grpc, c->jsonrpc, &value);
+    if (c->op == SM_OP_QUERY && call_find_process_result(caller_answer(c->http), &of_call)) {
+        c->result_kind = SM_RESULT_JSON;
+        text_put(&value, (const char *)of_call.base, of_call.size);
+    } else {
+        c->result_kind = call_read_result(c->http, c->grpc, c->jsonrpc, &value);
+    }
     if (value.size > 0 && c->ex->config.seal != NULL) {
         seal_result(c, (struct assent_bytes){(const uint8_t *)value.base, value.size});
     } else if (value.size > 0) {
@@ -343,6 +356,22 @@ static void call_keep_result(struct call *c)
     text_close(&value);
 }
 
+/* A run that has changed its process is at work, however long it takes to respond. */
+static bool is_slow_run(const struct call *c, int status)
+{
+    struct sm *sm = c->ex->config.sm;
+    struct sm_work_cursor place = {.size = c->key_size};
+    struct sm_work work;
+    if (c->op != SM_OP_CALLBACK || !c->is_step || status != 0 || !caller_sent(c->http) ||
+        call_elapsed_us(c) < (uint64_t)c->slot.timeout_ms * 900)
+        return false;
+    memcpy(place.key, c->key, c->key_size);
+    sm_work_begin(sm, &place);
+    const bool has_moved = !sm_work_at(sm, &place, &work);
+    sm_work_end(sm, &place);
+    return has_moved;
+}
+
 /* The response is that of `c->http`. */
 static void take_response(struct call *c, int status, const char *error)
 {
@@ -350,6 +379,11 @@ static void take_response(struct call *c, int status, const char *error)
     struct executor *ex = c->ex;
     char text[CALLER_ERROR_BYTES_MAX];
     MARK_IF(CALL_UNANSWERED, status == 0);
+    if (is_slow_run(c, status)) {
+        c->http = NULL;
+        call_answered(c, SM_OUTCOME_SUCCESS, "");
+        return;
+    }
     host_judge(ex, c, host_answer(http, status));
     uint64_t after_s = caller_retry_after_s(http);
     c->retry_after_ms = after_s < RETRY_AFTER_MS_MAX / 1000 ? (uint32_t)after_s * 1000 : RETRY_AFTER_MS_MAX;

@@ -358,7 +358,7 @@ static uint32_t open_one(const struct seal *seal, struct assent_bytes ns, struct
  * caller wrote, so they are never opened. */
 static bool is_secret_key(struct assent_bytes key)
 {
-    static const char *const secret_keys[] = {"payload", "customData", "businessData", "data", "result"};
+    static const char *const secret_keys[] = {"payload", "input", "context", "value", "customData", "businessData", "data", "result"};
     for (size_t i = 0; i < sizeof(secret_keys) / sizeof(secret_keys[0]); i++)
         if (bytes_equal(key, bytes_of(secret_keys[i])))
             return true;

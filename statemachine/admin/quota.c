@@ -117,11 +117,13 @@ static enum demand classify_type(uint32_t type)
     case COMMAND_MESSAGE_PREPARE:
     case COMMAND_MESSAGE_SUBMIT:
     case COMMAND_WORKFLOW_PREPARE:
+    case COMMAND_PROCESS_START:
     case COMMAND_BUSINESS_EXECUTE:
         return DEMAND_TRANSACTION;
     case COMMAND_TXN_BRANCH:
     case COMMAND_TXN_STEP:
     case COMMAND_WORKFLOW_STEP:
+    case COMMAND_PROCESS_SIGNAL:
     case COMMAND_FREEZE:
         return DEMAND_GROWTH;
     default:

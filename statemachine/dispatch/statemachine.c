@@ -29,6 +29,7 @@
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/process/process.h"
 
 #define MAP_BYTES_DEFAULT (UINT64_C(1) << 40)
 
@@ -51,6 +52,7 @@ static const timer_fn timer_functions[TIMER_KIND_NR] = {
     [TIMER_RELEASE] = release_timer,   [TIMER_ARCHIVE] = archive_release_entries,
     [TIMER_USAGE] = usage_count_rows,  [TIMER_SHORTEN] = retention_shorten,
     [TIMER_DELAY] = delay_timer,       [TIMER_DISCARDS] = discards_expire,
+    [TIMER_DATES] = process_meet_date, [TIMER_PROCESS] = process_take_timer,
 };
 
 static void run_timer(struct apply *a, enum timer_kind kind, struct assent_bytes id)
@@ -326,6 +328,7 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.command = NULL;
     a.position = assent_position(c->index, c->slot);
     a.now_us = time_us;
+    const int64_t expected_wall_us = wall_of(&sm->wall, time_us);
     if (c->wall_us != 0)
         wall_note(&sm->wall, txn, time_us, c->wall_us);
     a.wall_us = c->wall_us != 0 ? c->wall_us : wall_of(&sm->wall, time_us);
@@ -349,6 +352,8 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     const bool restores = feature_level_restores(&sm->names, &command);
     sm->place.time_us = time_us;
     usage_begin(&sm->usage);
+    if (a.level >= LEVEL_PROCESSES && wall_of(&sm->wall, time_us) != expected_wall_us)
+        process_plan_dates(&a);
     if (!sm->marking && !restores)
         sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK, run_timer);
     a.detail[0] = '\0';

@@ -41,6 +41,8 @@ enum timer_kind {
     TIMER_ACKNOWLEDGE = 6, /* id: xid 0 ordinal: the time for the acknowledgement of a step is over */
     TIMER_DELAY = 7,       /* id: xid: the delay of a message ends */
     TIMER_DISCARDS = 8,    /* id: key of a record of discards.h: its retention ends */
+    TIMER_PROCESS = 9,     /* id: xid: its wait times out, or it goes on with its decision */
+    TIMER_DATES = 10,      /* no id: the first date for which a process waits */
     TIMER_FREEZE = 16,     /* id: key of a wait for a frozen resource */
     TIMER_AUDIT = 17,      /* no id: the oldest acts on record have had their time */
     TIMER_RELEASE = 18,    /* id: xid: remove some more of its released row locks */
@@ -83,6 +85,8 @@ void retention_shorten(struct apply *a, struct assent_bytes id);
 void acknowledge_timer(struct apply *a, struct assent_bytes id);
 void delay_timer(struct apply *a, struct assent_bytes id);
 void discards_expire(struct apply *a, struct assent_bytes id);
+void process_take_timer(struct apply *a, struct assent_bytes id);
+void process_meet_date(struct apply *a, struct assent_bytes id);
 void freeze_timer(struct apply *a, struct assent_bytes id);
 void release_timer(struct apply *a, struct assent_bytes id);
 void audit_expire(struct apply *a, struct assent_bytes id);

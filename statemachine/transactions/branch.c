@@ -22,6 +22,7 @@
 #include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
@@ -409,6 +410,17 @@ static int whole_report(struct apply *a, struct assent_bytes xid, struct txn *t,
     return ASSENT_OK;
 }
 
+/* Take the result of a run or an undo. */
+static int report_process(struct apply *a, struct txn *t, const struct report *r)
+{
+    if (t->whole_due_us == 0 || t->whole_attempts != r->attempt || r->op != txn_get_whole_op(t))
+        return report_stale(a, "the transaction is not in that phase");
+    process_take_report(a, r->xid, t, r);
+    if (r->outcome != SM_OUTCOME_SUCCESS && t->failures > 0)
+        call_event(a, r->xid, t, r, (struct assent_bytes){NULL, 0});
+    return ASSENT_OK;
+}
+
 /* The call may have had the URL and payload from before a correction.  Its failure therefore counts towards
  * neither the back-off nor a retry limit, and the corrected call is due at once. */
 static void repeat_corrected_call(struct apply *a, struct txn *t, uint32_t ordinal, struct branch_progress *p,
@@ -480,6 +492,8 @@ static int branch_report_one(struct apply *a, const struct report *r)
         return txn_not_found(a, xid);
     if (r->op == 0 || r->op >= SM_OP_NR)
         return refuse(a, ASSENT_INVALID, "op: a number of enum sm_op");
+    if (t.process.is_process)
+        return report_process(a, &t, r);
     bool whole = r->op == SM_OP_QUERY || r->op == SM_OP_CALLBACK;
     if (!whole) {
         /* Only a call that has not succeeded needs the retry policy, which follows the payload. */
@@ -580,6 +594,7 @@ static struct report report_take(const struct codec_node *args)
         .turn = (enum sm_turn)codec_as_uint(codec_at(args, BRANCH_REPORT_TURN)),
         .certainty = (enum sm_certainty)codec_as_uint(codec_at(args, BRANCH_REPORT_CERTAINTY)),
         .work = (enum reported_work)codec_as_uint(codec_at(args, BRANCH_REPORT_WORK)),
+        .result = codec_as_bytes(codec_at(args, BRANCH_REPORT_RESULT)),
     };
     if (codec_kind(outcome) == CODEC_UINT && codec_as_uint(outcome) != 0)
         r.outcome = (enum sm_outcome)codec_as_uint(outcome);

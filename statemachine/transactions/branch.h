@@ -44,6 +44,7 @@ enum {
     BRANCH_KEY_NAME = 3,
     BRANCH_KEY_EDGES = 4,
     BRANCH_KEY_RESULT = 5,
+    BRANCH_KEY_PROCESS = 6, /* process/rows.h */
     BRANCH_KEY_NR
 };
 /* The positions of `registered_us` and `finished_us` in the first two. */
@@ -249,6 +250,7 @@ struct report {
     enum sm_turn turn;
     enum sm_certainty certainty;
     enum reported_work work;
+    struct assent_bytes result;
 };
 /* Tell that a branch moved. */
 void branch_event(struct apply *a, struct assent_bytes xid, const struct txn *t, struct assent_bytes branch,

@@ -1,5 +1,6 @@
 /* Branches at a registered database: their URLs, statements and names. */
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -108,6 +109,8 @@ int database_check(struct apply *a, struct assent_bytes xid, const struct txn *t
     struct prepared_name id;
     if (name.size == 0)
         return ASSENT_OK;
+    if (nest_is_in_process(a->txn, t))
+        return nest_refuse_database(a);
     const int rv = resource_load_usable(a, name, &resource);
     if (rv != ASSENT_OK)
         return rv;

@@ -6,6 +6,7 @@
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/step.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -46,7 +47,7 @@ static int refuse_other_row(struct apply *a)
     return refuse(a, ASSENT_CONFLICT, "another row of the caller's database decides this transaction");
 }
 
-static int check_query(struct apply *a, const struct txn_callback *query, const char *key_field)
+int delegate_check_query(struct apply *a, const struct txn_callback *query, const char *key_field)
 {
     if (query->signing_key.size < STEP_KEY_BYTES_MIN)
         return refuse(a, ASSENT_INVALID, "%s: the query needs one of at least %d bytes", key_field,
@@ -82,7 +83,7 @@ int delegate_parse_announcement(struct apply *a, struct txn_callback *query)
         if (arg_present(c, field) != arg_present(c, TXN_STEP_CALLER_BRANCH))
             return refuse(a, ASSENT_INVALID,
                           "callerBranch, queryUrl, querySigningKey, queryPayload: give all of them, or none");
-    return query->name.size > 0 ? check_query(a, query, "querySigningKey") : ASSENT_OK;
+    return query->name.size > 0 ? delegate_check_query(a, query, "querySigningKey") : ASSENT_OK;
 }
 
 /* Without a deadline, nothing would send the query after a lost conclusion. */
@@ -140,7 +141,7 @@ int txn_delegate(struct apply *a)
                                        .payload = arg_bytes(c, TXN_DELEGATE_PAYLOAD),
                                        .signing_key = arg_bytes(c, TXN_DELEGATE_SIGNING_KEY)};
     struct txn t;
-    int rv = check_query(a, &query, "signingKey");
+    int rv = delegate_check_query(a, &query, "signingKey");
     if (rv != ASSENT_OK)
         return rv;
     if (!txn_load(a->txn, xid, &t) || !txn_match_incarnation(&t, arg_bytes(c, TXN_DELEGATE_INCARNATION)))
@@ -203,6 +204,18 @@ static void flag_undone_steps(struct apply *a, struct assent_bytes xid, struct t
     txn_flag(a, xid, t, TXN_OUTCOME_HEURISTIC, bytes_of(error));
 }
 
+/* Does not save. */
+static void cast_vote(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->status == TXN_ACTIVE)
+        enter_preparing(a, xid, t, 0);
+    else
+        txn_whole_due(a, xid, t, SM_OP_QUERY, 0);
+    t->deadline_us = 0;
+    t->process.has_voted = true;
+    nest_moved(a, xid, t); /* its status may be the same */
+}
+
 void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     struct store_key undone = {.size = 0};
@@ -216,7 +229,10 @@ void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn
     if (!t->two_phase.concluded) {
         if (a->level >= LEVEL_ANNOUNCED_QUERIES)
             undone = nest_roll_back_undecided(a, xid, t);
-        txn_decide(a, xid, t, TXN_COMMITTING);
+        if (t->process.is_call && nest_inside(a->txn, t))
+            cast_vote(a, xid, t);
+        else
+            txn_decide(a, xid, t, TXN_COMMITTING);
     } else if (t->status == TXN_ACTIVE) {
         enter_preparing(a, xid, t, 0);
     } else {
@@ -245,6 +261,8 @@ int txn_conclude(struct apply *a)
         return conclude_shrunk(a, xid, &t, has_committed);
     if (!delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_CONCLUDE_BRANCH)))
         return refuse(a, ASSENT_CONFLICT, "the decision was not delegated to that branch");
+    if (t.process.is_call)
+        return refuse(a, ASSENT_INVALID, "the call of a process is concluded with /process/advance");
     const bool is_open = a->level >= LEVEL_ANNOUNCED_QUERIES ? delegate_is_open(&t) && t.status != TXN_STOPPED
                                                              : t.status == TXN_PREPARING;
     if (is_open && has_committed) {
@@ -263,6 +281,8 @@ int txn_conclude(struct apply *a)
 void delegate_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     if (r->outcome == SM_OUTCOME_SUCCESS) {
+        if (t->process.is_call)
+            process_store_result(a, xid, t, r->result);
         delegate_decide_commit(a, xid, t);
     } else if (r->outcome == SM_OUTCOME_FAILURE) {
         const bool has_reason = t->two_phase.wants_rollback;

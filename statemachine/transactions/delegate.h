@@ -20,6 +20,8 @@
  * rolled back.  The commit waits while the transaction is suspended.  After a restore it also waits for
  * undecided nested transactions, whose votes may have been lost.
  *
+ * The call of a process only votes where another transaction would commit, and is then no longer open.
+ *
  * An operator may decide without the row, which leaves the outcome UNVERIFIED.  A restore puts no such
  * transaction in doubt, since the row still decides, and a move waits for its end.  The row of an ended
  * transaction may have been pruned, however, so its absence proves nothing after a long time. */
@@ -32,18 +34,22 @@
 /* Is the caller's row still to decide it, or was it stopped before that? */
 static inline bool delegate_is_open(const struct txn *t)
 {
-    return t->two_phase.delegated && (txn_stands(t) == TXN_ACTIVE || txn_stands(t) == TXN_PREPARING);
+    return t->two_phase.delegated && !t->process.has_voted &&
+           (txn_stands(t) == TXN_ACTIVE || txn_stands(t) == TXN_PREPARING);
 }
 
 /* Is its query due, or was it stopped while it was? */
 static inline bool delegate_is_querying(const struct txn *t)
 {
-    return t->two_phase.delegated && txn_stands(t) == TXN_PREPARING && !t->two_phase.concluded;
+    return delegate_is_open(t) && txn_stands(t) == TXN_PREPARING && !t->two_phase.concluded;
 }
 
 /* Does the caller's row of this branch decide it, or has it? */
 bool delegate_names_row(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                         struct assent_bytes branch);
+/* `key_field` names the signing key in a refusal. */
+[[nodiscard]] int delegate_check_query(struct apply *a, const struct txn_callback *query,
+                                       const char *key_field);
 /* The query that a step announces, which borrows from the command.  Its name is empty if there is none. */
 [[nodiscard]] int delegate_parse_announcement(struct apply *a, struct txn_callback *query);
 /* Store that query for the step's owner, unless the caller has to delegate.  Refuses another row than the

@@ -68,7 +68,7 @@ static enum sm_fate parse_tx_decision(struct assent_bytes business_type, struct 
 
 enum sm_fate fate_of_tx_decision(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
-    if (t->mode != TXN_MODE_WORKFLOW)
+    if (t->mode != TXN_MODE_WORKFLOW || t->process.is_process)
         return SM_FATE_OPEN;
     return parse_tx_decision(t->business_type, txn_callback_load(store, xid).name);
 }

@@ -110,9 +110,9 @@ static bool find_step(struct store_txn *store, struct store_key *owner, struct t
     return false;
 }
 
-void history_store_failure(struct apply *a, struct assent_bytes xid)
+void history_store_failure(struct apply *a, struct assent_bytes xid, struct assent_bytes name,
+                           struct assent_bytes failure)
 {
-    const struct assent_bytes name = arg_bytes(a->command, TXN_ROLLBACK_FAILED_BRANCH);
     struct store_key owner;
     struct txn t;
     struct branch_progress p;
@@ -124,7 +124,7 @@ void history_store_failure(struct apply *a, struct assent_bytes xid)
     (void)branch_progress_read(a->txn, key_bytes(&owner), ordinal, &p);
     if (p.history.has_failed)
         return;
-    set_failure(&p.history, arg_bytes(a->command, TXN_ROLLBACK_FAILURE));
+    set_failure(&p.history, failure);
     branch_progress_put(a->txn, key_bytes(&owner), ordinal, &t, &p);
 }
 

@@ -21,8 +21,9 @@ void history_note_undo(const struct apply *a, struct branch_progress *p, enum br
 void history_note_report(const struct apply *a, struct branch_progress *p, const struct report *r);
 void history_note_skip(const struct apply *a, struct branch_progress *p, enum sm_op op);
 
-/* Store the `failure` of the rollback that is being applied, unless its step is unknown or has one. */
-void history_store_failure(struct apply *a, struct assent_bytes xid);
+/* Store why a step has failed, unless it is unknown or has a failure already. */
+void history_store_failure(struct apply *a, struct assent_bytes xid, struct assent_bytes name,
+                           struct assent_bytes failure);
 
 /* What a query shows of it. */
 struct history_view {

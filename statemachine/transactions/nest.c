@@ -14,6 +14,7 @@
 #include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/unverified.h"
@@ -82,6 +83,21 @@ struct store_key *nest_list_children(struct store_txn *store, struct assent_byte
 
 /* ---- who counts */
 
+/* The call of a process is the top of its tree. */
+static struct assent_bytes get_tree_parent(const struct txn *t)
+{
+    return t->process.is_call ? (struct assent_bytes){NULL, 0} : t->parent;
+}
+
+bool nest_is_in_process(struct store_txn *store, const struct txn *t)
+{
+    struct txn top;
+    if (t->process.is_call || t->parent.size == 0)
+        return t->process.is_call;
+    const struct store_key xid = nest_find_top(store, t->parent, t);
+    return txn_load(store, key_bytes(&xid), &top) && top.process.is_call;
+}
+
 bool nest_inside(struct store_txn *store, const struct txn *t)
 {
     struct txn parent;
@@ -146,13 +162,13 @@ struct store_key nest_find_top(struct store_txn *store, struct assent_bytes xid,
     struct txn up;
     struct store_key top = {.size = 0}, at = {.size = 0};
     key_tail(&top, xid);
-    key_tail(&at, t->parent);
+    key_tail(&at, get_tree_parent(t));
     for (int depth = 0; at.size > 0 && depth <= NEST_DEPTH_MAX; depth++) {
         if (!txn_load(store, key_bytes(&at), &up) || up.status == TXN_STOPPED)
             break;
         top = at;
         key_init(&at);
-        key_tail(&at, up.parent);
+        key_tail(&at, get_tree_parent(&up));
     }
     return top;
 }
@@ -251,6 +267,12 @@ static bool is_open(const struct txn *parent, const struct txn *child)
 
 /* ---- begin */
 
+int nest_refuse_database(struct apply *a)
+{
+    return refuse(a, ASSENT_INVALID,
+                  "XA and AT cannot be used within a process, because they would hold locks until it ends");
+}
+
 int nest_check(struct apply *a, const struct txn *t)
 {
     struct txn up;
@@ -268,7 +290,9 @@ int nest_check(struct apply *a, const struct txn *t)
     for (int depth = 1;; depth++) {
         if (up.children >= NEST_CHILDREN_MAX)
             return refuse(a, ASSENT_LIMIT, "parent: %d transactions are nested there", NEST_CHILDREN_MAX);
-        if (up.parent.size == 0)
+        if (up.process.is_call && (t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT))
+            return nest_refuse_database(a);
+        if (get_tree_parent(&up).size == 0)
             return ASSENT_OK;
         if (depth == NEST_DEPTH_MAX)
             return refuse(a, ASSENT_LIMIT, "parent: it is nested %d deep", NEST_DEPTH_MAX);
@@ -293,7 +317,7 @@ void nest_join(struct apply *a, struct assent_bytes xid, const struct txn *t)
         up.children++;
         txn_save(a, key_bytes(&at), &up);
         key_init(&at);
-        key_tail(&at, up.parent);
+        key_tail(&at, get_tree_parent(&up));
     }
 }
 
@@ -318,7 +342,7 @@ static void queue_put(struct nest_queue *q, struct assent_bytes xid)
 
 void nest_moved(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
-    if (t->parent.size > 0 || t->children > 0)
+    if (t->parent.size > 0 || t->children > 0 || t->process.is_process)
         queue_put(a->nest, xid);
 }
 
@@ -592,6 +616,12 @@ static void settle_moved(struct apply *a, struct assent_bytes xid, struct nest_q
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return;
+    if (t.process.is_process) {
+        process_settle(a, xid);
+        return;
+    }
+    if (t.process.is_call || (t.shrunk && t.parent.size > 0)) /* a shrunk one does not know what it was */
+        process_follow_call(a, xid, &t);
     raise_outcome(a, xid, &t);
     account(a, xid, &t);
     roll_back_step_owner(a, xid, &t);

@@ -25,6 +25,8 @@
  *   stopped   by an operator: its children are left alone.  One that waits for it may from then on
  *             be committed or rolled back by itself
  *
+ * The parent of a process's call is no part of its tree, and decides it by other rules (process/process.h).
+ *
  * No deadlock is possible.  A child that waits (PREPARING) waits only for its parent's decision, and a
  * parent never waits for a child that waits: going forward it waits for undecided children alone, which
  * wait for nobody above them; going back nobody waits upward at all, and what waits after the decision
@@ -58,6 +60,9 @@ void nest_queue_close(struct nest_queue *q);
 /* May a transaction with this head begin inside its parent?  INVALID, TXN_NOT_FOUND,
  * TXN_DECIDED, CONFLICT or LIMIT; ASSENT_OK also when it has no parent. */
 int nest_check(struct apply *a, const struct txn *t);
+/* Is it the call of a process, or nested in one?  There XA and AT get the refusal that follows. */
+bool nest_is_in_process(struct store_txn *store, const struct txn *t);
+int nest_refuse_database(struct apply *a);
 /* The transaction begins: its parent gets a row for it, those above count it.  Nothing without
  * a parent. */
 void nest_join(struct apply *a, struct assent_bytes xid, const struct txn *t);

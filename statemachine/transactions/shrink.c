@@ -239,7 +239,7 @@ bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
         if (a->level >= LEVEL_OUTCOMES_STAY &&
             nest_has_unfinished(a->txn, xid, t)) /* it may get their outcome */
             return true;
-        if (wait_step_may_reopen(a, xid, t))
+        if (t->process.is_process || wait_step_may_reopen(a, xid, t))
             return true;
         shrink_head(a, xid, t);
     }

@@ -140,8 +140,8 @@ bool txn_hurry(struct apply *a, struct assent_bytes xid, struct txn *t, enum hur
     if (scope == HURRY_ALL)
         delay_end(a, xid, t);
     if (t->whole_due_us != 0 && (scope == HURRY_ALL || has_failed) &&
-        !work_called(a, t->whole_due_us, xid, bytes_of(SM_WHOLE)))
-        txn_whole_due(a, xid, t, t->mode == TXN_MODE_WORKFLOW ? SM_OP_CALLBACK : SM_OP_QUERY, a->now_us);
+        !work_called(a, t->whole_due_us, xid, txn_name_whole_call(t, &k.name)))
+        txn_whole_due(a, xid, t, txn_get_whole_op(t), a->now_us);
     for (uint32_t i = 0; i < t->branches && t->status != TXN_ACTIVE; i++) {
         kept_load(a, xid, t, i, &k);
         const bool is_queued = k.p.acknowledge_us != 0 && branch_awaits_consumer(&k.plan, &k.p);
@@ -321,7 +321,8 @@ static void skip_query(struct apply *a, struct assent_bytes xid, struct txn *t)
 
 bool txn_may_skip_query(const struct txn *t)
 {
-    return (t->message.outbox && txn_stands(t) == TXN_ACTIVE) || delegate_is_querying(t);
+    return (t->message.outbox && txn_stands(t) == TXN_ACTIVE) ||
+           (delegate_is_querying(t) && !t->process.is_call); /* only its row has the result */
 }
 
 bool txn_may_skip_branch(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan,

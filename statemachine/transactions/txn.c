@@ -58,7 +58,8 @@ static const uint16_t txn_next[TXN_STATUS_NR] = {
                    BIT(TXN_COMMITTED) | BIT(TXN_ROLLED_BACK) | BIT(TXN_SUSPENDED) | BIT(TXN_STOPPED),
     [TXN_PREPARING] = BIT(TXN_COMMITTING) | BIT(TXN_ROLLING_BACK) | BIT(TXN_STOPPED),
     [TXN_COMMITTING] = BIT(TXN_COMMITTED) | BIT(TXN_SUSPENDED) | BIT(TXN_STOPPED),
-    [TXN_COMMITTED] = BIT(TXN_ROLLING_BACK),   /* a nested saga, when the one around it turns back */
+    /* a nested saga, when the one around it turns back; a process, for a late signal */
+    [TXN_COMMITTED] = BIT(TXN_ROLLING_BACK) | BIT(TXN_COMMITTING),
     [TXN_ROLLED_BACK] = BIT(TXN_ROLLING_BACK), /* a saga, for a late success: saga/wait_step.c */
     [TXN_ROLLING_BACK] = BIT(TXN_ROLLED_BACK) | BIT(TXN_SUSPENDED) | BIT(TXN_STOPPED),
     [TXN_SUSPENDED] =
@@ -277,6 +278,8 @@ void txn_decide(struct apply *a, struct assent_bytes xid, struct txn *t, enum tx
     t->token = a->token;
     t->decided_us = a->now_us;
     t->pending = to == TXN_COMMITTING ? t->confirmable : t->cancellable;
+    if (t->process.is_process)
+        return; /* process_settle() carries it out */
     if (t->mode == TXN_MODE_MESSAGE && to == TXN_COMMITTING)
         delay_begin(a, xid, t);
     if (to == TXN_ROLLING_BACK && t->children > 0)
@@ -539,7 +542,8 @@ int txn_rollback(struct apply *a)
             txn_asked_again(a, xid, &t);
         return txn_answer(a, xid, &t);
     }
-    bool waits = stands == TXN_PREPARING && nest_inside(a->txn, &t); /* for the one around it */
+    /* for the one around it */
+    bool waits = stands == TXN_PREPARING && !delegate_is_open(&t) && nest_inside(a->txn, &t);
     MARK_IF(ROLLBACK_TOO_LATE, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED || waits)
         return txn_decided(a, &t);
@@ -548,7 +552,9 @@ int txn_rollback(struct apply *a)
     if (t.two_phase.concluded || (delegate_is_querying(&t) && !is_proven && !t.two_phase.wants_rollback))
         return delegate_refuse_decision(a, &t);
     if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
-        return refuse(a, ASSENT_INVALID, "a workflow is ended by who runs it");
+        return refuse(a, ASSENT_INVALID,
+                      t.process.is_process ? "a process is cancelled with /process/cancel"
+                                           : "a workflow is ended by who runs it");
     txn_flag(a, xid, &t, outcome, arg_bytes(a->command, TXN_ROLLBACK_REASON));
     if (PLANTED(ANSWER_BEFORE_SAVE) && stands == TXN_ACTIVE)
         t.status = TXN_ROLLING_BACK;
@@ -562,7 +568,8 @@ int txn_rollback(struct apply *a)
         else
             txn_back(a, xid, &t, reason);
     }
-    history_store_failure(a, xid);
+    history_store_failure(a, xid, arg_bytes(a->command, TXN_ROLLBACK_FAILED_BRANCH),
+                          arg_bytes(a->command, TXN_ROLLBACK_FAILURE));
     return txn_answer(a, xid, &t);
 }
 

@@ -2,7 +2,7 @@
  * make.  Private to statemachine/.
  *
  * Each mode has a file with its drawing: TCC, XA and AT txn.c (two_phase.c when the coordinator
- * calls the tries), sagas saga.c, messages message.c, workflows workflow.c.  What is common to
+ * calls the tries), sagas saga.c, messages message.c, workflows workflow.c, processes process/.  What is common to
  * them: suspend.c (waiting for an operator), doubt.h (after a restore) and nest.h (one inside
  * another).
  *
@@ -23,7 +23,7 @@
  *                  the end: finished_us and the timer of the retention are set, nothing is due.
  *                  Only a nested saga that is COMMITTED may still turn back, when the
  *                  transaction around it does; and one that is ROLLED_BACK may have a late
- *                  success to compensate (saga/wait_step.c)
+ *                  success to compensate (saga/wait_step.c).  A process reopens likewise for a late signal
  *
  * Keys and values (branches: branch.h, finding them: txn_index.h, due calls: work.h)
  *   TXNS  xid 0 HEAD                                everything small, rewritten at each step
@@ -150,6 +150,15 @@ struct txn_workflow {
     uint32_t recorded_bytes; /* the data of its steps */
 };
 
+/* process/process.h */
+struct txn_process {
+    bool is_process;
+    bool is_call;     /* its parent is a process */
+    bool has_voted;   /* of a call: its caller's row has committed */
+    bool is_pinned;   /* of a call: it has voted with locks or nested transactions, which cannot move */
+    bool was_resting; /* private: txn_is_resting() of the stored head */
+};
+
 /* The head, decoded.  The texts point into `raw`. */
 struct txn {
     enum txn_status status;
@@ -197,6 +206,7 @@ struct txn {
     struct txn_saga saga;
     struct txn_message message;
     struct txn_workflow workflow;
+    struct txn_process process;
     struct assent_bytes business_type, business_key, owner, traceparent, reason;
     struct assent_bytes tracestate; /* goes where the traceparent goes */
     struct assent_bytes error;      /* of the last failed call */
@@ -299,6 +309,14 @@ static inline struct assent_bytes txn_get_given_owner(const struct txn *t)
 static inline bool txn_has_whole_call(const struct txn *t)
 {
     return t->two_phase.delegated || t->message.has_query || t->workflow.has_callback;
+}
+
+/* Is it unfinished, but able to move to another cluster as it is? */
+static inline bool txn_is_resting(const struct txn *t)
+{
+    const bool is_standing_call = t->process.has_voted && !t->process.is_pinned && t->status == TXN_PREPARING;
+    return t->outcome == TXN_OUTCOME_NONE &&
+           (is_standing_call || (t->process.is_process && t->status == TXN_ACTIVE));
 }
 
 static inline bool txn_is_waiting(const struct txn *t)

@@ -33,6 +33,8 @@ enum { TXN_ORDERS_CONFIRMS = TXN_IS_OUTBOX }; /* with TXN_HAS_STEPS, which no me
 enum { TXN_RELEASES_AT = 1, TXN_HAS_NO_TOPICS = 2, TXN_IS_DELAYED = 4, TXN_MUST_COMMIT = 32 };
 enum { TXN_WANTS_ROLLBACK = 8, TXN_IS_CONCLUDED = 16 };    /* likewise */
 enum { TXN_LEAVES_WRITES = 64, TXN_HAS_SENDER_KEY = 128 }; /* likewise */
+/* In a byte after that one, likewise. */
+enum { TXN_IS_PROCESS = 1, TXN_IS_CALL = 2, TXN_HAS_VOTED = 4, TXN_IS_PINNED = 8 };
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -313,7 +315,10 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
                   (t->has_sender_key ? TXN_HAS_SENDER_KEY : 0) |
                   (t->two_phase.wants_rollback ? TXN_WANTS_ROLLBACK : 0) |
                   (t->two_phase.concluded ? TXN_IS_CONCLUDED : 0));
-    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || last != 0;
+    const uint8_t process =
+        (uint8_t)((t->process.is_process ? TXN_IS_PROCESS : 0) | (t->process.is_call ? TXN_IS_CALL : 0) |
+                  (t->process.has_voted ? TXN_HAS_VOTED : 0) | (t->process.is_pinned ? TXN_IS_PINNED : 0));
+    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || last != 0 || process != 0;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
     if (tail) {
@@ -324,8 +329,10 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
         row_put_bytes(&w, t->message.ordering_key);
         row_put_u64(&w, t->message.ordering_position);
     }
-    if (last != 0)
+    if (last != 0 || process != 0)
         row_put_u8(&w, last);
+    if (process != 0)
+        row_put_u8(&w, process);
     return row_written(&w);
 }
 
@@ -411,6 +418,12 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         t->two_phase.concluded = (flags & TXN_IS_CONCLUDED) != 0;
         t->leaves_writes = (flags & TXN_LEAVES_WRITES) != 0;
         t->has_sender_key = (flags & TXN_HAS_SENDER_KEY) != 0;
+        flags = r.size > 0 ? row_take_u8(&r) : 0;
+        t->process.is_process = (flags & TXN_IS_PROCESS) != 0;
+        t->process.is_call = (flags & TXN_IS_CALL) != 0;
+        t->process.has_voted = (flags & TXN_HAS_VOTED) != 0;
+        t->process.is_pinned = (flags & TXN_IS_PINNED) != 0;
+        t->process.was_resting = txn_is_resting(t);
     }
     row_require(r.size == 0);
     row_require(t->status > 0 && t->status < TXN_STATUS_NR);

@@ -24,7 +24,9 @@ enum txn_index_kind {
     TXN_INDEX_KEY = 11,
     TXN_INDEX_BLOCKED = 12,
     TXN_INDEX_BLOCKED_COUNT = 13,
-    TXN_INDEX_OUTBOX = 14
+    TXN_INDEX_OUTBOX = 14,
+    TXN_INDEX_DATE = 15,   /* process/dates.c */
+    TXN_INDEX_RESTING = 16 /* process/move.h */
 };
 
 /* A transaction goes from one status (0: nowhere yet) to another (0: removed). */

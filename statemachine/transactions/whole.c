@@ -1,6 +1,7 @@
 /* The call of a transaction as a whole: the query of a message or a delegation, the callback of a workflow.  It
  * is made while the transaction is undecided, one at a time, under the branch name SM_WHOLE.  The
  * row TXN_ROW_CALLBACK says whom it goes to, the head when it is due. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "statemachine/transactions/whole.h"
@@ -47,13 +48,30 @@ struct assent_bytes txn_callback_load_url(struct store_txn *store, struct assent
     return url_size <= prefix.size ? row_take(&prefix, url_size) : txn_callback_load(store, xid).url;
 }
 
+enum sm_op txn_get_whole_op(const struct txn *t)
+{
+    if (t->mode != TXN_MODE_WORKFLOW)
+        return SM_OP_QUERY;
+    return t->process.is_process && txn_stands(t) != TXN_ACTIVE ? SM_OP_COMPENSATE : SM_OP_CALLBACK;
+}
+
+struct assent_bytes txn_name_whole_call(const struct txn *t, struct store_key *k)
+{
+    if (!t->process.is_process || txn_stands(t) != TXN_ACTIVE)
+        return bytes_of(SM_WHOLE);
+    k->size = (uint32_t)snprintf((char *)k->bytes, sizeof k->bytes, "run-%u", t->whole_attempts);
+    return key_bytes(k);
+}
+
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us)
 {
+    struct store_key k;
+    const struct assent_bytes name = txn_name_whole_call(t, &k);
     if (t->whole_due_us != 0)
-        work_clear(a->txn, t->whole_due_us, xid, bytes_of(SM_WHOLE));
+        work_clear(a->txn, t->whole_due_us, xid, name);
     t->whole_due_us = due_us;
     if (due_us != 0)
-        work_put(a, due_us, xid, bytes_of(SM_WHOLE), op, t->whole_attempts, a->token, 0);
+        work_put(a, due_us, xid, name, op, t->whole_attempts, a->token, 0);
 }
 
 void txn_whole_again(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r,

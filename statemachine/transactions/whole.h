@@ -20,6 +20,10 @@ void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const st
 struct txn_callback txn_callback_load(struct store_txn *store, struct assent_bytes xid);
 /* Only its URL, without decompressing the payload. */
 struct assent_bytes txn_callback_load_url(struct store_txn *store, struct assent_bytes xid);
+enum sm_op txn_get_whole_op(const struct txn *t);
+/* Its branch name, which may be written to `k`.  Each run of a process has its own, so that the next one need
+ * not wait for its response. */
+struct assent_bytes txn_name_whole_call(const struct txn *t, struct store_key *k);
 /* Make it due, or (0) take it away; does not save. */
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us);
 /* The call was made and settled nothing: again after a wait of at least so long, which grows

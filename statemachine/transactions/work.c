@@ -9,6 +9,7 @@
 #include "statemachine/evidence.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
@@ -105,6 +106,8 @@ struct walk {
     struct txn head; /* from here on: of the piece loaded last */
     struct sm_result result, sources[RESULT_SOURCES_MAX];
     struct prepared_name id;
+    struct codec_writer body; /* these two: of a process; zeroed until it is needed */
+    struct store_key undo_branch;
 };
 
 void sm_work_begin(struct sm *sm, struct sm_work_cursor *c)
@@ -122,6 +125,8 @@ void sm_work_end(struct sm *sm, struct sm_work_cursor *c)
     (void)sm;
     struct walk *w = c->walk;
     store_cursor_close(&w->cursor);
+    if (w->body.buffer != NULL)
+        codec_writer_close(&w->body);
     free(w);
     c->walk = NULL;
 }
@@ -235,6 +240,27 @@ static void whole_load(struct walk *w, struct sm_work *out)
     out->forgotten_us = 0;
     out->protocol = w->head.protocol;
     out->urgent = true;
+    out->keep_result = w->head.process.is_call;
+}
+
+/* A run ends after three seconds, unless a call takes longer.  The executor then stops listening, which frees
+ * its slot. */
+#define RUN_TIMEOUT_MS 5000u
+
+static bool load_process(struct walk *w, size_t bytes_max, struct sm_work *out)
+{
+    out->timeout_ms = out->op == SM_OP_CALLBACK ? RUN_TIMEOUT_MS : 0;
+    if (w->body.buffer == NULL)
+        codec_writer_init(&w->body);
+    codec_writer_reset(&w->body);
+    if (bytes_max == 0 || !process_write_callback(w->txn, out->xid, bytes_max, &w->body, &w->undo_branch)) {
+        out->url = txn_callback_load_url(w->txn, out->xid);
+        return false;
+    }
+    whole_load(w, out);
+    out->payload = codec_written(&w->body);
+    out->callback_name = out->op == SM_OP_CALLBACK ? out->branch : key_bytes(&w->undo_branch);
+    return true;
 }
 
 static void load_results(struct walk *w, const struct branch_plan *plan, struct sm_work *out)
@@ -275,6 +301,9 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
                                                          : (struct assent_bytes){NULL, 0};
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
+    out->of_process = t->process.is_process;
+    if (out->of_process)
+        return load_process(w, bytes_max, out);
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
         out->timeout_ms = t->call_timeout_ms;
         if (bytes_max > 0)

@@ -145,6 +145,11 @@ static int prepare_answer(struct apply *a, struct assent_bytes xid, const struct
     return ASSENT_OK;
 }
 
+static int refuse_process(struct apply *a)
+{
+    return refuse(a, ASSENT_INVALID, "the transaction is a process, which only the routes below /process change");
+}
+
 /* Begin a workflow, or get the stored one with all it has recorded.  Idempotent by xid and
  * content, or with `keep` by xid alone. */
 int workflow_prepare(struct apply *a)
@@ -153,6 +158,8 @@ int workflow_prepare(struct apply *a)
     struct assent_bytes xid = txn_xid(a, made);
     struct txn t, there;
     bool found = txn_load(a->txn, xid, &there);
+    if (found && there.process.is_process)
+        return refuse_process(a);
     int rv = fate_check_tx_decision(a, xid, found ? &there : NULL);
     if (rv != ASSENT_OK)
         return rv;
@@ -203,6 +210,8 @@ static int load_active(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     if (!txn_load(a->txn, xid, t))
         return txn_not_found(a, xid);
+    if (t->process.is_process)
+        return refuse_process(a);
     if (t->mode != TXN_MODE_WORKFLOW)
         return refuse(a, ASSENT_INVALID, "the transaction is a %s", txn_mode_name(t->mode));
     if (t->status == TXN_SUSPENDED && t->outcome != TXN_OUTCOME_IN_DOUBT)
@@ -288,7 +297,8 @@ int workflow_end(struct apply *a)
     int rv = load_active(a, xid, &t);
     enum txn_status end = outcome == SM_OUTCOME_SUCCESS ? TXN_COMMITTED : TXN_ROLLED_BACK;
     bool keep =
-        rv != ASSENT_TXN_NOT_FOUND && rv != ASSENT_TXN_IN_DOUBT && arg_bool(c, WORKFLOW_END_KEEP, false);
+        rv != ASSENT_TXN_NOT_FOUND && rv != ASSENT_TXN_IN_DOUBT && !t.process.is_process &&
+        arg_bool(c, WORKFLOW_END_KEEP, false);
     const bool is_repeated = rv == ASSENT_TXN_DECIDED && t.status == end;
     if (is_repeated && !keep && !txn_is_original(a, &t) && workflow_end_differs(a, xid, &t))
         return refuse(a, ASSENT_EXISTS, "the workflow is %s with another result, which prepare returns",

@@ -77,6 +77,9 @@ static void encode_value(struct codec_writer *w, const struct field *f, json_t *
         free(text);
     } else if (v == NULL || json_is_null(v)) {
         codec_nil(w);
+    } else if (json_is_object(v) && (f->flags & FIELD_SINGLE) != 0) {
+        codec_list(w, 1);
+        encode_fields(w, f->fields, v);
     } else if (json_is_object(v)) {
         encode_map(w, f, v);
     } else if (json_is_array(v)) {

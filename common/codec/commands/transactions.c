@@ -629,6 +629,8 @@ static const struct field query_statistics_fields[] = {
 };
 static const struct field query_namespace_fields[] = {END};
 
+#include "common/codec/commands/process_fields.h"
+
 uint32_t command_find_application(uint32_t type)
 {
     static const uint8_t positions[COMMAND_NR] = {
@@ -639,6 +641,7 @@ uint32_t command_find_application(uint32_t type)
         [COMMAND_MESSAGE_SUBMIT] = MESSAGE_APPLICATION,
         [COMMAND_WORKFLOW_PREPARE] = WORKFLOW_PREPARE_APPLICATION,
         [COMMAND_BUSINESS_EXECUTE] = BUSINESS_EXECUTE_APPLICATION,
+        [COMMAND_PROCESS_START] = PROCESS_START_APPLICATION,
     };
     return type < COMMAND_NR ? positions[type] : 0;
 }

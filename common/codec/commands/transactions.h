@@ -41,6 +41,11 @@
     X(COMMAND_WORKFLOW_PREPARE, 62, workflow_prepare, FOR(CLIENT), 0, EFFECT_BEGINS) \
     X(COMMAND_WORKFLOW_STEP, 63, workflow_step, FOR(CLIENT), 0, EFFECT_DECIDES) \
     X(COMMAND_WORKFLOW_END, 64, workflow_end, FOR(CLIENT), 0, EFFECT_DECIDES) \
+    /* processes: process.h has the positions of their fields */ \
+    X(COMMAND_PROCESS_START, 105, process_start, FOR(CLIENT), 30, EFFECT_BEGINS) \
+    X(COMMAND_PROCESS_SIGNAL, 106, process_signal, FOR(CLIENT), 30, EFFECT_DECIDES) \
+    X(COMMAND_PROCESS_CANCEL, 107, process_cancel, FOR(CLIENT), 30, EFFECT_DECIDES) \
+    X(COMMAND_PROCESS_ADVANCE, 108, process_advance, FOR(CLIENT), 30, EFFECT_DECIDES) \
     /* what an operator does to one transaction */ \
     X(COMMAND_TXN_ACT, 65, txn_act, FOR(OPERATOR), 0, EFFECT_FREES) \
     /* and to a page of those a filter finds */ \
@@ -68,6 +73,7 @@
 #define TRANSACTION_QUERIES(X) \
     X(QUERY_TXN_STATUS, 48, txn_status, FOR(VIEWER)) \
     X(QUERY_TXN, 49, txn, FOR(VIEWER)) \
+    X(QUERY_PROCESS, 105, process, FOR(VIEWER)) \
     X(QUERY_TXN_LIST, 50, txn_list, FOR(VIEWER)) \
     /* transactions by mode and status, for metrics and statistics */ \
     X(QUERY_TXN_COUNTS, 51, txn_counts, FOR(VIEWER)) \

@@ -515,7 +515,10 @@ static int write_value(struct arguments *a, struct codec_writer *w, const struct
     case FIELD_LIST:
         return write_list(a, w, path, v);
     case FIELD_OBJECTS:
-        return write_objects(a, w, f, path, v, raw);
+        if ((f->flags & FIELD_SINGLE) == 0)
+            return write_objects(a, w, f, path, v, raw);
+        codec_list(w, 1);
+        return write_object(a, w, f->fields, path, v, raw);
     case FIELD_JSON:
         break;
     }

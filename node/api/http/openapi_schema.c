@@ -304,6 +304,11 @@ void openapi_field(struct text *out, const struct field *f, const char *place)
                                                  : "{\"type\":\"integer\",\"minimum\":0}");
         break;
     case FIELD_OBJECTS:
+        if ((f->flags & FIELD_SINGLE) != 0) {
+            text_char(out, '{');
+            openapi_object(out, f->fields, NULL, NULL, f->name);
+            break;
+        }
         if (place != NULL && strcmp(place, "/transaction/branch") == 0)
             max = 0; /* statements: only a business type has them */
         text_printf(out,
@@ -462,7 +467,8 @@ static bool seen_before(struct seen *s, const void *what)
 static void put_listed(struct text *out, const struct field *fields, struct seen *seen, bool *first)
 {
     for (const struct field *f = fields; f->name != NULL; f++) {
-        if (f->kind != FIELD_OBJECTS || !field_is_public(f) || seen_before(seen, f->fields))
+        if (f->kind != FIELD_OBJECTS || (f->flags & FIELD_SINGLE) != 0 || !field_is_public(f) ||
+            seen_before(seen, f->fields))
             continue;
         openapi_comma(out, first);
         text_char(out, '"');

@@ -106,6 +106,8 @@ static int walk_object(const struct outline *o, const struct field *fields, stru
             status = blank_payload(o, f, value);
         else if (f != NULL && f->kind == FIELD_OBJECTS && value.base[0] == '[')
             status = walk_list(o, f, value);
+        else if (f != NULL && (f->flags & FIELD_SINGLE) != 0 && value.base[0] == '{')
+            status = walk_object(o, f->fields, value);
     }
     return status;
 }

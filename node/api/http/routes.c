@@ -457,6 +457,28 @@ SHAPE(info, "Info", {"app", ANSWER_OBJECT, 0, NULL, &app}, {"node", ANSWER_OBJEC
 
 /* Who may ask this node; in the other rows the command, the query or leader_call.h says it. */
 #define EVERYBODY  .needs = {ROLE_PUBLIC, REACH_ANY}
+/* ---- processes */
+
+#define ENTRY_KINDS "call wait sleep"
+SHAPE(process_entry, "JournalEntry", WORD("kind", ENTRY_KINDS), TEXT("name"),
+      WORD("outcome", "result failure signal timeout"), UINT("atMs"), MAYBE(TEXT, "xid"), MAYBE(JSON, "value"),
+      MAYBE(BOOL, "valueOmitted"), MAYBE(TEXT, "message"), MAYBE(BOOL, "refused"));
+SHAPE(process_position, "OpenPosition", WORD("kind", ENTRY_KINDS), TEXT("name"), MAYBE(UINT, "untilMs"),
+      MAYBE(TEXT, "xid"), MAYBE(UINT, "attempts"), MAYBE(UINT, "nextAttemptMs"));
+SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "value"),
+      MAYBE(BOOL, "valueOmitted"), UINT("atMs"), WORD("state", "UNUSED USED UNDOING UNDONE FLAGGED"),
+      MAYBE(UINT, "position"));
+SHAPE(process, "Process", TEXT("xid"), MAYBE(TEXT, "incarnation"), TEXT("name"), UINT("version"), JSON("input"),
+      JSON("context"), UINT("startedMs"), WORD("status", WORDS_STATUS), UINT("failures"),
+      {"outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME}, MAYBE(JSON, "result"), MAYBE(TEXT, "reason"),
+      MAYBE(BOOL, "failed"), MAYBE(TEXT, "error"),
+      {"current", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_position}, LIST("journal", process_entry),
+      LIST("signals", process_signal));
+SHAPE(signalled, "Signalled", TEXT("xid"), WORD("status", WORDS_STATUS),
+      WORD("fate", "STORED REPEATED UNDONE FLAGGED"));
+SHAPE(process_advanced, "ProcessAdvanced", TEXT("xid"), WORD("status", WORDS_STATUS), UINT("position"),
+      MAYBE(TEXT, "incarnation"), {"entry", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_entry});
+
 #define FOR(r)     .needs = {ROLE_##r, REACH_NAMESPACE}
 #define FOR_ALL(r) .needs = {ROLE_##r, REACH_CLUSTER}
 #define FOR_ANY(r) .needs = {ROLE_##r, REACH_ANY}
@@ -514,6 +536,14 @@ const struct route routes[] = {
     {"POST", "/transaction/workflow/step", ROUTE_COMMAND, COMMAND_WORKFLOW_STEP, &recorded,
      "Record the result of a workflow step."},
     {"POST", "/transaction/workflow/end", ROUTE_COMMAND, COMMAND_WORKFLOW_END, &standing, "End a workflow."},
+    {"POST", "/process/start", ROUTE_COMMAND, COMMAND_PROCESS_START, &begun, "Start a process, once for its id."},
+    {"POST", "/process/signal", ROUTE_COMMAND, COMMAND_PROCESS_SIGNAL, &signalled, "Send a signal to a process."},
+    {"POST", "/process/cancel", ROUTE_COMMAND, COMMAND_PROCESS_CANCEL, &standing,
+     "Cancel a process, which undoes it."},
+    {"POST", "/process/advance", ROUTE_COMMAND, COMMAND_PROCESS_ADVANCE, &process_advanced,
+     "Report the next operation of a process's run."},
+    {"GET", "/process/{xid}", ROUTE_QUERY, QUERY_PROCESS, &process,
+     "Get the status, the journal and the signals of a process."},
     {"POST", "/transaction/acknowledge", ROUTE_COMMAND, COMMAND_BRANCH_ACKNOWLEDGE, &acknowledged,
      "Report the outcome of an asynchronous step."},
     {"GET", "/transaction/status/{xid}", ROUTE_QUERY, QUERY_TXN_STATUS, &standing,

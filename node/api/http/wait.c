@@ -38,7 +38,7 @@ bool wait_takes(const struct route *route)
 {
     static const uint32_t types[] = {COMMAND_TXN_BEGIN,   COMMAND_TXN_COMMIT,     COMMAND_TXN_ROLLBACK,
                                      COMMAND_SAGA_SUBMIT, COMMAND_MESSAGE_SUBMIT, COMMAND_BUSINESS_EXECUTE,
-                                     COMMAND_TXN_CONCLUDE};
+                                     COMMAND_TXN_CONCLUDE, COMMAND_PROCESS_START, COMMAND_PROCESS_CANCEL};
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++)
         if (route->kind == ROUTE_COMMAND && route->type == types[i])
             return true;

@@ -9,12 +9,15 @@
 
 #include "common/codec/bytes.h"
 #include "common/codec/commands/all.h"
+#include "common/codec/commands/process.h"
 
 /* 0 for any other query. */
 static inline uint64_t query_wait_read_ms(const struct command *query)
 {
     if (query->type == QUERY_TXN_STATUS)
         return arg_uint(query, QUERY_TXN_STATUS_WAIT_MS, 0);
+    if (query->type == QUERY_PROCESS)
+        return arg_uint(query, QUERY_PROCESS_WAIT_MS, 0);
     return query->type == QUERY_FREEZE ? arg_uint(query, QUERY_FREEZE_WAIT_MS, 0) : 0;
 }
 
@@ -23,7 +26,7 @@ static inline struct assent_bytes query_wait_find_xid(uint32_t type, const struc
 {
     static const char *const unfinished[] = {"ACTIVE", "RUNNING", "PREPARING", "COMMITTING", "ROLLING_BACK"};
     bool waits = type == QUERY_FREEZE && codec_as_bytes(codec_get(data, "waitingFor")).size > 0;
-    for (size_t i = 0; type == QUERY_TXN_STATUS && i < sizeof unfinished / sizeof unfinished[0]; i++)
+    for (size_t i = 0; type != QUERY_FREEZE && i < sizeof unfinished / sizeof unfinished[0]; i++)
         waits |= bytes_equal(codec_as_bytes(codec_get(data, "status")), bytes_of(unfinished[i]));
     return codec_as_bytes(codec_get(data, waits ? "xid" : "unfinishedNested"));
 }

@@ -93,11 +93,11 @@ struct request_reader request_make_reader(const struct node *node, const struct 
     struct request_reader reader = {.conceals = request_conceals_result(p, bytes, query)};
     struct assent_bytes ns;
     const uint32_t type = command_type(bytes);
-    const bool acts = query ? type == QUERY_TXN_STATUS
+    const bool acts = query ? type == QUERY_TXN_STATUS || type == QUERY_PROCESS
                             : type == COMMAND_WORKFLOW_PREPARE || type == COMMAND_SAGA_SUBMIT ||
                                   type == COMMAND_BUSINESS_EXECUTE || type == COMMAND_TXN_BEGIN ||
                                   type == COMMAND_MESSAGE_SUBMIT || type == COMMAND_MESSAGE_PREPARE ||
-                                  type == COMMAND_TXN_COMMIT;
+                                  type == COMMAND_TXN_COMMIT || type == COMMAND_PROCESS_ADVANCE;
     if ((node->seal == NULL && !acts) || !principal_sees_sealed(p, bytes, query))
         return reader;
     reader.acts = acts;

@@ -18,6 +18,7 @@
 #include "common/codec/trace.h"
 #include "common/percent.h"
 #include "node/base/grpc_wire.h"
+#include "node/executor/format/executor_process.h"
 #include "node/executor/format/executor_result.h"
 #include "node/executor/format/jsonrpc.h"
 #include "node/seal/seal.h"
@@ -93,7 +94,7 @@ static const char *describe_body(const struct call_form *f, const struct sm_work
 static void put_own(struct call_form *f, const struct sm_work *work)
 {
     const bool is_delegated = work->op == SM_OP_QUERY && work->signing_key.size > 0;
-    struct call_identity identity = {.branch = is_delegated ? work->callback_name : work->branch,
+    struct call_identity identity = {.branch = is_delegated || work->of_process ? work->callback_name : work->branch,
                                      .incarnation = work->incarnation,
                                      .op = sm_op_name(work->op),
                                      .token = work->token,
@@ -377,6 +378,14 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
         work = &decoded;
         *why = f->why;
         if (!decode_content(f, options, &decoded))
+            return ASSENT_INVALID;
+        f->request.body = work->payload;
+    }
+    if (work->of_process) {
+        decoded = *work;
+        work = &decoded;
+        *why = f->why;
+        if (!call_form_write_process(f, options, &decoded))
             return ASSENT_INVALID;
         f->request.body = work->payload;
     }

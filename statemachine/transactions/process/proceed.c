@@ -1,0 +1,350 @@
+/* Moves a process as far as it can go without its service, and plans the next run or undo.
+ *
+ * Every event only changes the state and calls process_proceed(), which may be repeated at any time. */
+#include <sys/param.h>
+
+#include "statemachine/shared/timer.h"
+#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/process/rows.h"
+#include "statemachine/transactions/whole.h"
+
+/* Positions and signals that one command passes after the decision.  A timer continues with the rest. */
+static constexpr uint32_t STEPS_PER_COMMAND = 32;
+static const struct retry_policy call_retry = {.base_ms = 1000, .cap_ms = 600'000, .factor = 200};
+
+/* ---- runs and undos ---- */
+
+void process_plan_callback(struct apply *a, struct process *p, int64_t due_us)
+{
+    struct txn *t = &p->txn;
+    txn_whole_due(a, p->xid, t, txn_get_whole_op(t), 0);
+    t->whole_attempts++;
+    p->state.has_progress = false;
+    txn_whole_due(a, p->xid, t, txn_get_whole_op(t), due_us);
+}
+
+static void count_failure(struct apply *a, struct process *p, struct assent_bytes error)
+{
+    p->txn.failures += p->txn.failures < UINT32_MAX;
+    p->txn.error = txn_cut_error(a, error);
+}
+
+void process_back_off(struct apply *a, struct process *p, struct assent_bytes error)
+{
+    const int64_t wait_us = branch_back_off_us(&p->txn, NULL, 0, p->txn.failures);
+    count_failure(a, p, error);
+    process_plan_callback(a, p, a->now_us + wait_us);
+}
+
+/* The error of an outcome stays until an operator has reviewed it. */
+void process_forget_failures(struct process *p)
+{
+    struct txn *t = &p->txn;
+    t->failures = 0;
+    if (t->outcome == TXN_OUTCOME_NONE)
+        t->error.size = 0;
+}
+
+/* ---- the open position ---- */
+
+/* A message may grow that much as JSON. */
+static size_t measure_message(struct assent_bytes message)
+{
+    return message.size * (text_has_control(message) ? 6 : 2);
+}
+
+static size_t measure_entry(const struct process *p, const struct process_entry *entry)
+{
+    struct process_signal signal;
+    if (entry->outcome != ENTRY_SIGNAL)
+        return entry->outcome == ENTRY_FAILURE ? measure_message(entry->data)
+                                               : process_measure_value(entry->data);
+    process_load_signal(p, entry->signal, &signal);
+    return process_measure_value(signal.value);
+}
+
+/* A run that goes on keeps its name, so the executor makes no second one beside it. */
+static void append_entry(struct apply *a, struct process *p, struct process_entry *entry,
+                         enum process_mover mover)
+{
+    struct process_state *s = &p->state;
+    entry->at_ms = (uint64_t)a->wall_us / 1000;
+    s->value_bytes += (uint32_t)measure_entry(p, entry);
+    process_put_entry(p, entry);
+    s->length++;
+    s->attempts = 0;
+    s->phase = PROCESS_RUNNING;
+    if (p->txn.status != TXN_ACTIVE)
+        return;
+    process_forget_failures(p);
+    if (mover == MOVED_BY_OTHER) {
+        process_plan_callback(a, p, a->now_us);
+        return;
+    }
+    s->has_progress = true;
+    txn_whole_due(a, p->xid, &p->txn, SM_OP_CALLBACK, a->now_us);
+}
+
+/* The attempt has ended, and its steps are compensated.  After a crash, the reason of its rollback is its message. */
+static void take_failed_attempt(struct apply *a, struct process *p, struct process_entry *entry,
+                                const struct txn *call)
+{
+    struct process_state *s = &p->state;
+    struct txn *t = &p->txn;
+    if (entry->data.size == 0)
+        entry->data = text_cut(call->reason, PROCESS_MESSAGE_BYTES_MAX);
+    if (entry->is_refused || call->status == TXN_STOPPED || a->now_us >= s->give_up_us) {
+        entry->outcome = ENTRY_FAILURE;
+        append_entry(a, p, entry, MOVED_BY_OTHER);
+        return;
+    }
+    s->phase = PROCESS_RUNNING;
+    if (t->status != TXN_ACTIVE)
+        return;
+    if (entry->data.size > 0)
+        memcpy(p->error, entry->data.base, entry->data.size);
+    count_failure(a, p, (struct assent_bytes){p->error, entry->data.size});
+    const int64_t pause_us = retry_wait_us(&call_retry, s->attempts - 1, 0);
+    process_plan_callback(a, p, MIN(a->now_us + pause_us, s->give_up_us));
+}
+
+static bool has_committed(const struct txn *call)
+{
+    return call->process.has_voted || txn_stands(call) == TXN_COMMITTING || call->status == TXN_COMMITTED;
+}
+
+/* A cancellation asks for the caller's row, which may still commit. */
+static void follow_open_call(struct apply *a, struct process *p, enum process_mover mover)
+{
+    struct process_entry entry;
+    struct txn call;
+    process_load_entry(p, p->state.length, &entry);
+    const bool exists = txn_load(a->txn, key_bytes(&entry.call), &call);
+    assert(exists);
+    if (has_committed(&call)) {
+        p->state.awaited = 0;
+        entry.outcome = ENTRY_RESULT;
+        append_entry(a, p, &entry, mover);
+    } else if (txn_ended(call.status)) {
+        p->state.awaited = 0;
+        take_failed_attempt(a, p, &entry, &call);
+    } else if (p->txn.status == TXN_ROLLING_BACK && txn_stands(&call) == TXN_ACTIVE) {
+        call.asked = p->txn.asked;
+        txn_back(a, key_bytes(&entry.call), &call, bytes_of("its process rolled back"));
+    }
+}
+
+static void end_wait(struct process *p)
+{
+    process_clear_deadline(p);
+    p->state.deadline_us = 0;
+    p->state.phase = PROCESS_RUNNING;
+}
+
+/* The outcome is recorded when it happens, so an outage of the service does not change it. */
+static void follow_wait(struct apply *a, struct process *p, enum process_mover mover)
+{
+    struct process_entry entry;
+    process_load_entry(p, p->state.length, &entry);
+    entry.data = bytes_of("");
+    if (entry.kind == ENTRY_WAIT && process_use_signal(p, key_bytes(&entry.name), &entry.signal)) {
+        entry.outcome = ENTRY_SIGNAL;
+    } else if (process_is_overdue(a, p)) {
+        entry.outcome = ENTRY_TIMEOUT;
+    } else {
+        process_set_deadline(a, p);
+        return;
+    }
+    end_wait(p);
+    append_entry(a, p, &entry, mover);
+}
+
+/* ---- after the decision ---- */
+
+static void begin_undo(struct process *p, enum process_undo undo, uint32_t signal)
+{
+    p->state.undo = undo;
+    p->state.undone_signal = signal;
+}
+
+static void pass_signal(struct apply *a, struct process *p)
+{
+    struct process_signal signal;
+    const uint32_t ordinal = p->state.passed_signals++;
+    process_load_signal(p, ordinal, &signal);
+    if (signal.state == SIGNAL_UNUSED ? process_reject_signal(a, p, ordinal)
+                                      : signal.state == SIGNAL_UNDOING && p->txn.status != TXN_STOPPED)
+        begin_undo(p, PROCESS_UNDO_SIGNAL, ordinal);
+}
+
+/* False: it has not ended yet. */
+static bool decide_call(struct apply *a, struct process *p, struct assent_bytes xid)
+{
+    struct txn call;
+    if (!txn_load(a->txn, xid, &call))
+        return true;
+    if (call.status == TXN_PREPARING && p->txn.status == TXN_COMMITTING) {
+        txn_decide(a, xid, &call, TXN_COMMITTING);
+        txn_save(a, xid, &call);
+    } else if (call.status == TXN_PREPARING) {
+        call.asked = p->txn.asked;
+        txn_back(a, xid, &call, bytes_of("its process rolled back"));
+    }
+    return txn_ended(call.status);
+}
+
+static void pass_position(struct apply *a, struct process *p)
+{
+    struct process_state *s = &p->state;
+    struct process_entry entry;
+    struct process_signal signal;
+    const bool commits = p->txn.status == TXN_COMMITTING;
+    process_load_entry(p, commits ? s->passed_positions : s->length - 1 - s->passed_positions, &entry);
+    if (entry.outcome == ENTRY_RESULT && !decide_call(a, p, key_bytes(&entry.call))) {
+        s->awaited = process_hash_xid(key_bytes(&entry.call));
+        return;
+    }
+    s->passed_positions++;
+    if (commits || entry.outcome != ENTRY_SIGNAL)
+        return;
+    process_load_signal(p, entry.signal, &signal);
+    if (!signal.has_undo)
+        return;
+    signal.state = SIGNAL_UNDOING;
+    process_put_signal(p, entry.signal, &signal);
+    begin_undo(p, PROCESS_UNDO_SIGNAL, entry.signal);
+}
+
+/* False: nothing is left. */
+static bool take_step(struct apply *a, struct process *p)
+{
+    const struct process_state *s = &p->state;
+    const enum txn_status status = p->txn.status;
+    const bool has_positions = status != TXN_STOPPED && s->passed_positions < s->length;
+    if (s->passed_signals < s->signals && !(status == TXN_COMMITTING && has_positions))
+        pass_signal(a, p);
+    else if (has_positions)
+        pass_position(a, p);
+    else if (status == TXN_ROLLING_BACK && s->must_undo_start)
+        begin_undo(p, PROCESS_UNDO_START, 0);
+    else
+        return false;
+    return true;
+}
+
+/* A stopped process only flags its unused signals. */
+static void carry_out_decision(struct apply *a, struct process *p)
+{
+    struct process_state *s = &p->state;
+    const bool is_stopped = p->txn.status == TXN_STOPPED;
+    s->awaited = 0;
+    if (is_stopped)
+        s->undo = PROCESS_UNDO_NONE;
+    for (uint32_t steps = 0; s->undo == PROCESS_UNDO_NONE && s->awaited == 0; steps++) {
+        if (steps == STEPS_PER_COMMAND) {
+            timer_set(a->txn, a->now_us + 1, TIMER_PROCESS, p->xid);
+            return;
+        }
+        if (take_step(a, p))
+            continue;
+        if (!is_stopped)
+            txn_finish(a, p->xid, &p->txn);
+        return;
+    }
+    if (s->undo != PROCESS_UNDO_NONE && p->txn.whole_due_us == 0)
+        process_plan_callback(a, p, a->now_us);
+}
+
+void process_proceed(struct apply *a, struct process *p, enum process_mover mover)
+{
+    const struct process_state *s = &p->state;
+    const enum txn_status status = p->txn.status;
+    const bool is_decided = status == TXN_COMMITTING || status == TXN_ROLLING_BACK || status == TXN_STOPPED;
+    if (s->phase == PROCESS_CALLING)
+        follow_open_call(a, p, mover);
+    else if (s->phase == PROCESS_WAITING && status == TXN_ACTIVE)
+        follow_wait(a, p, mover);
+    else if (s->phase == PROCESS_WAITING && is_decided)
+        end_wait(p);
+    if (s->phase != PROCESS_RUNNING)
+        return;
+    if (is_decided)
+        carry_out_decision(a, p);
+    else if (status == TXN_ACTIVE && p->txn.whole_due_us == 0)
+        process_plan_callback(a, p, a->now_us);
+}
+
+/* ---- events ---- */
+
+void process_settle(struct apply *a, struct assent_bytes xid)
+{
+    struct process p;
+    if (!process_load(a->txn, xid, &p) || p.txn.status == TXN_COMMITTED || p.txn.status == TXN_ROLLED_BACK)
+        return;
+    process_proceed(a, &p, MOVED_BY_OTHER);
+    process_save(a, &p);
+}
+
+void process_follow_call(struct apply *a, struct assent_bytes xid, const struct txn *call)
+{
+    struct process p;
+    const bool is_flagged = call->outcome != TXN_OUTCOME_NONE && call->outcome != TXN_OUTCOME_IN_DOUBT;
+    if (!(is_flagged || txn_ended(call->status) || has_committed(call)) ||
+        !process_load(a->txn, call->parent, &p) || p.txn.created_us > call->created_us)
+        return; /* in the last case, another process has taken the id */
+    if (is_flagged && call->outcome > p.txn.outcome)
+        txn_flag(a, p.xid, &p.txn, call->outcome,
+                 bytes_of("the process has a call with a heuristic or unverified outcome"));
+    if (p.state.awaited != process_hash_xid(xid))
+        return;
+    process_proceed(a, &p, MOVED_BY_OTHER);
+    process_save(a, &p);
+}
+
+void process_store_result(struct apply *a, struct assent_bytes xid, const struct txn *call,
+                          struct assent_bytes result)
+{
+    struct process p;
+    struct process_entry entry;
+    if (!process_load(a->txn, call->parent, &p) || p.state.phase != PROCESS_CALLING ||
+        p.state.awaited != process_hash_xid(xid))
+        return;
+    process_load_entry(&p, p.state.length, &entry);
+    entry.data = result;
+    process_put_entry(&p, &entry);
+}
+
+static void finish_undo(struct process *p)
+{
+    struct process_state *s = &p->state;
+    struct process_signal signal;
+    if (s->undo == PROCESS_UNDO_SIGNAL) {
+        process_load_signal(p, s->undone_signal, &signal);
+        signal.state = SIGNAL_UNDONE;
+        process_put_signal(p, s->undone_signal, &signal);
+    }
+    s->must_undo_start = s->must_undo_start && s->undo != PROCESS_UNDO_START;
+    s->undo = PROCESS_UNDO_NONE;
+    process_forget_failures(p);
+}
+
+/* The run is still due, so it has left the process able to move. */
+void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
+{
+    struct process p;
+    bool exists = process_load(a->txn, xid, &p);
+    assert(exists);
+    if (r->op == SM_OP_COMPENSATE && r->outcome == SM_OUTCOME_SUCCESS) {
+        finish_undo(&p);
+        process_plan_callback(a, &p, 0);
+        process_proceed(a, &p, MOVED_BY_OTHER);
+    } else if (r->op == SM_OP_CALLBACK && p.state.has_progress) {
+        process_plan_callback(a, &p, a->now_us);
+    } else {
+        process_back_off(
+            a, &p, r->error.size > 0 ? r->error : bytes_of("the process has not moved in its last run"));
+    }
+    process_save(a, &p);
+    exists = txn_load(a->txn, xid, t);
+    assert(exists);
+}

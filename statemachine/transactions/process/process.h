@@ -1,0 +1,51 @@
+/* Processes: functions that run for months, and undo themselves.  Private to statemachine/.
+ *
+ * A process is a WORKFLOW transaction without branches.  Its own call (whole.h) is a *run* while it is
+ * ACTIVE, and the undo of a signal or of its start afterwards.
+ *
+ *   ACTIVE --the function returns-------------> COMMITTING ---> COMMITTED     a late signal that has an
+ *      '-----it throws, or is cancelled-------> ROLLING_BACK -> ROLLED_BACK   undo reopens either end
+ *
+ * A *call* is a TCC transaction whose parent is the process, and whose caller's row decides its vote
+ * (delegate.h).  It then stays PREPARING until the process reaches it.  The journal lists the calls, and the
+ * process counts no children, so each call is the top of its own tree (nest.h).  No command therefore
+ * reads the other calls, or the attempts that have rolled back.
+ *
+ *   rows.c      what is stored            start.c    start and cancel       signal.c   signals
+ *   advance.c   the operations of a run   proceed.c  whatever is due next   dates.c    the wall clock
+ *   view.c      the status, and the bodies of callbacks
+ *
+ * A restore puts an ACTIVE process in doubt, since the lost cluster may have made further calls.  It still
+ * stores signals.  A process never shrinks, because a late signal needs its rows, and its calls are kept
+ * until it has ended. */
+#ifndef STATEMACHINE_PROCESS_H
+#define STATEMACHINE_PROCESS_H
+
+#include "statemachine/transactions/branch.h"
+
+/* ---- for nest_settle() ---- */
+
+/* Do what follows from the status of a process, or from a deadline. */
+void process_settle(struct apply *a, struct assent_bytes xid);
+/* The same if it waits for this transaction, whose status or outcome has changed. */
+void process_follow_call(struct apply *a, struct assent_bytes xid, const struct txn *call);
+
+/* ---- for reports and operators ---- */
+
+/* Store the result of a call that is about to vote. */
+void process_store_result(struct apply *a, struct assent_bytes xid, const struct txn *call,
+                          struct assent_bytes result);
+/* Take the report of the run or undo that is due, and reload `t`. */
+void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
+
+/* ---- for the executor ---- */
+
+/* Write the body of the run or undo that is due, as an encoded value.  False: it may exceed `bytes_max`, and
+ * nothing was written.  `branch` gets the header Assent-Branch of an undo. */
+bool process_write_callback(struct store_txn *store, struct assent_bytes xid, size_t bytes_max,
+                            struct codec_writer *out, struct store_key *branch);
+
+/* The wall clock has been set, or all nodes were down: plan the next date again. */
+void process_plan_dates(struct apply *a);
+
+#endif /* STATEMACHINE_PROCESS_H */

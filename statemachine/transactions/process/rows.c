@@ -1,0 +1,253 @@
+/* Reads and writes the rows of a process. */
+#include "statemachine/transactions/process/rows.h"
+
+#include <stdlib.h>
+
+#include "statemachine/shared/usage.h"
+
+enum { FORMAT = 1 };
+/* What a row has beside its one large value. */
+static constexpr size_t FIXED_BYTES_MAX = 64 + 2 * STORE_KEY_MAX;
+
+static const struct assent_bytes nothing = {NULL, 0};
+
+struct assent_bytes process_make_key(struct store_key *k, const struct process *p, enum process_row kind,
+                                     struct assent_bytes name)
+{
+    key_init(k);
+    key_text(k, p->xid);
+    key_u8(k, BRANCH_KEY_PROCESS);
+    key_u8(k, (uint8_t)kind);
+    if (name.size > 0)
+        key_text(k, name);
+    return key_bytes(k);
+}
+
+static struct assent_bytes make_numbered_key(struct store_key *k, const struct process *p,
+                                             enum process_row kind, uint32_t number)
+{
+    (void)process_make_key(k, p, kind, nothing);
+    key_u64(k, number);
+    return key_bytes(k);
+}
+
+/* Empty: there is no such row. */
+static struct assent_bytes get_row(const struct process *p, enum process_row kind, uint32_t number)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    return store_get(p->store, STORE_BRANCHES, make_numbered_key(&k, p, kind, number), &row) ? row : nothing;
+}
+
+static struct row_writer begin_row(struct assent_bytes value)
+{
+    struct row_writer w = {malloc(FIXED_BYTES_MAX + value.size), 0, FIXED_BYTES_MAX + value.size};
+    assert(w.base != NULL);
+    row_put_u8(&w, FORMAT);
+    return w;
+}
+
+static void finish_row(const struct process *p, enum process_row kind, uint32_t number, struct row_writer *w)
+{
+    struct store_key k;
+    usage_put(p->store, STORE_BRANCHES, make_numbered_key(&k, p, kind, number), row_written(w));
+    free(w->base);
+}
+
+static uint8_t take_enum(struct assent_bytes *row, int last)
+{
+    const uint8_t value = row_take_u8(row);
+    row_require(value <= last);
+    return value;
+}
+
+static void take_format(struct assent_bytes *row)
+{
+    const uint8_t format = row_take_u8(row);
+    row_require(format == FORMAT);
+}
+
+static struct store_key take_name(struct assent_bytes *row, size_t bytes_max)
+{
+    const struct assent_bytes name = row_take_bytes(row);
+    row_require(name.size <= bytes_max);
+    return process_copy_text(name);
+}
+
+/* ---- the state ---- */
+
+static void encode_state(struct row_writer *w, const struct process_state *s)
+{
+    row_put_u8(w, (uint8_t)s->phase);
+    row_put_u32(w, s->length);
+    row_put_u32(w, s->value_bytes);
+    row_put_u32(w, s->signals);
+    row_put_u64(w, s->awaited);
+    row_put_u8(w, s->has_progress);
+    row_put_u32(w, s->attempts);
+    row_put_u64(w, (uint64_t)s->give_up_us);
+    row_put_u64(w, (uint64_t)s->deadline_us);
+    row_put_u8(w, s->is_date);
+    row_put_u32(w, s->passed_positions);
+    row_put_u32(w, s->passed_signals);
+    row_put_u8(w, s->must_undo_start);
+    row_put_u8(w, (uint8_t)s->undo);
+    row_put_u32(w, s->undone_signal);
+}
+
+static void decode_state(struct assent_bytes row, struct process_state *s)
+{
+    take_format(&row);
+    s->phase = (enum process_phase)take_enum(&row, PROCESS_WAITING);
+    s->length = row_take_u32(&row);
+    s->value_bytes = row_take_u32(&row);
+    s->signals = row_take_u32(&row);
+    s->awaited = row_take_u64(&row);
+    s->has_progress = row_take_u8(&row) != 0;
+    s->attempts = row_take_u32(&row);
+    s->give_up_us = (int64_t)row_take_u64(&row);
+    s->deadline_us = (int64_t)row_take_u64(&row);
+    s->is_date = row_take_u8(&row) != 0;
+    s->passed_positions = row_take_u32(&row);
+    s->passed_signals = row_take_u32(&row);
+    s->must_undo_start = row_take_u8(&row) != 0;
+    s->undo = (enum process_undo)take_enum(&row, PROCESS_UNDO_START);
+    s->undone_signal = row_take_u32(&row);
+}
+
+bool process_load(struct store_txn *store, struct assent_bytes xid, struct process *p)
+{
+    p->store = store;
+    p->xid = xid;
+    if (!txn_load(store, xid, &p->txn) || !p->txn.process.is_process)
+        return false;
+    const struct assent_bytes row = get_row(p, PROCESS_ROW_STATE, 0);
+    if (row.size > 0)
+        decode_state(row, &p->state);
+    return row.size > 0;
+}
+
+int process_find(struct apply *a, struct assent_bytes xid, struct process *p)
+{
+    if (process_load(a->txn, xid, p))
+        return ASSENT_OK;
+    if (txn_load(a->txn, xid, &p->txn) && !p->txn.process.is_process)
+        return refuse(a, ASSENT_INVALID, "the transaction is a %s, and not a process",
+                      txn_mode_name(p->txn.mode));
+    return txn_not_found(a, xid);
+}
+
+void process_save(struct apply *a, struct process *p)
+{
+    struct row_writer w = begin_row(nothing);
+    encode_state(&w, &p->state);
+    txn_save(a, p->xid, &p->txn);
+    finish_row(p, PROCESS_ROW_STATE, 0, &w);
+}
+
+/* ---- the start, the journal and the signals ---- */
+
+static struct process_start decode_start(struct assent_bytes row)
+{
+    struct process_start start;
+    take_format(&row);
+    start.version = row_take_u32(&row);
+    start.at_ms = row_take_u64(&row);
+    start.context = row_take_bytes(&row);
+    return start;
+}
+
+struct process_start process_load_start(const struct process *p)
+{
+    return decode_start(get_row(p, PROCESS_ROW_START, 0));
+}
+
+void process_put_start(const struct process *p, const struct process_start *start)
+{
+    struct row_writer w = begin_row(start->context);
+    row_put_u32(&w, start->version);
+    row_put_u64(&w, start->at_ms);
+    row_put_bytes(&w, start->context);
+    finish_row(p, PROCESS_ROW_START, 0, &w);
+}
+
+static void decode_entry(struct assent_bytes row, struct process_entry *entry)
+{
+    take_format(&row);
+    entry->kind = (enum entry_kind)take_enum(&row, ENTRY_SLEEP);
+    entry->outcome = (enum entry_outcome)take_enum(&row, ENTRY_TIMEOUT);
+    entry->is_refused = row_take_u8(&row) != 0;
+    entry->signal = row_take_u32(&row);
+    entry->at_ms = row_take_u64(&row);
+    entry->name = take_name(&row, ASSENT_NAME_BYTES_MAX);
+    entry->call = take_name(&row, STORED_XID_BYTES_MAX);
+    entry->data = row_take_bytes(&row);
+}
+
+void process_load_entry(const struct process *p, uint32_t position, struct process_entry *entry)
+{
+    decode_entry(get_row(p, PROCESS_ROW_ENTRY, position), entry);
+}
+
+void process_put_entry(const struct process *p, const struct process_entry *entry)
+{
+    struct row_writer w = begin_row(entry->data);
+    row_put_u8(&w, (uint8_t)entry->kind);
+    row_put_u8(&w, (uint8_t)entry->outcome);
+    row_put_u8(&w, entry->is_refused);
+    row_put_u32(&w, entry->signal);
+    row_put_u64(&w, entry->at_ms);
+    row_put_bytes(&w, key_bytes(&entry->name));
+    row_put_bytes(&w, key_bytes(&entry->call));
+    row_put_bytes(&w, entry->data);
+    finish_row(p, PROCESS_ROW_ENTRY, p->state.length, &w);
+}
+
+static void decode_signal(struct assent_bytes row, struct process_signal *signal)
+{
+    take_format(&row);
+    signal->state = (enum signal_state)take_enum(&row, SIGNAL_FLAGGED);
+    signal->has_undo = row_take_u8(&row) != 0;
+    signal->position = row_take_u32(&row);
+    signal->at_ms = row_take_u64(&row);
+    signal->identity = row_take_u64(&row);
+    signal->name = take_name(&row, ASSENT_NAME_BYTES_MAX);
+    signal->id = take_name(&row, ASSENT_NAME_BYTES_MAX);
+    signal->value = row_take_bytes(&row);
+}
+
+void process_load_signal(const struct process *p, uint32_t ordinal, struct process_signal *signal)
+{
+    decode_signal(get_row(p, PROCESS_ROW_SIGNAL, ordinal), signal);
+}
+
+void process_put_signal(const struct process *p, uint32_t ordinal, const struct process_signal *signal)
+{
+    struct row_writer w = begin_row(signal->value);
+    row_put_u8(&w, (uint8_t)signal->state);
+    row_put_u8(&w, signal->has_undo);
+    row_put_u32(&w, signal->position);
+    row_put_u64(&w, signal->at_ms);
+    row_put_u64(&w, signal->identity);
+    row_put_bytes(&w, key_bytes(&signal->name));
+    row_put_bytes(&w, key_bytes(&signal->id));
+    row_put_bytes(&w, signal->value);
+    finish_row(p, PROCESS_ROW_SIGNAL, ordinal, &w);
+}
+
+/* ---- values ---- */
+
+size_t process_measure_value(struct assent_bytes value)
+{
+    constexpr size_t seal_bytes_max = 80; /* beside the base64 of the value */
+    const bool is_sealed = bytes_have_prefix(value, bytes_of("\"" SEALED_MARK));
+    return is_sealed && value.size > seal_bytes_max ? (value.size - seal_bytes_max) / 4 * 3 : value.size;
+}
+
+int process_check_value(struct apply *a, const char *field, struct assent_bytes value, size_t bytes_max,
+                        int code)
+{
+    if (process_measure_value(value) > bytes_max)
+        return refuse(a, code, "%s: it has more than %zu KiB of JSON", field, bytes_max / 1024);
+    return ASSENT_OK;
+}

@@ -1,0 +1,166 @@
+/* The rows of a process, and what its files share.  Private to this folder.
+ *
+ * Its URL, name, input and signing key are in TXN_ROW_CALLBACK, and its result is in TXN_ROW_RESULT.  The
+ * other keys begin with its xid and BRANCH_KEY_PROCESS, so they are counted and removed like branches:
+ *
+ *   STATE                  -> struct process_state
+ *   START                  -> the version, the wall time of the start, the context
+ *   ENTRY position         -> struct process_entry; the one after the journal is the open position
+ *   SIGNAL ordinal         -> struct process_signal
+ *   NAME name              -> whether signals of this name have an undo
+ *   UNUSED name 0 ordinal  -> nothing
+ *   ID name 0 id           -> nothing */
+#ifndef STATEMACHINE_PROCESS_ROWS_H
+#define STATEMACHINE_PROCESS_ROWS_H
+
+#include "common/codec/commands/process.h"
+#include "statemachine/transactions/process/process.h"
+
+/* The numbers of all these enums are stored and never reused. */
+enum process_row {
+    PROCESS_ROW_STATE = 1,
+    PROCESS_ROW_START,
+    PROCESS_ROW_ENTRY,
+    PROCESS_ROW_SIGNAL,
+    PROCESS_ROW_NAME,
+    PROCESS_ROW_UNUSED,
+    PROCESS_ROW_ID
+};
+enum process_phase { PROCESS_RUNNING, PROCESS_CALLING, PROCESS_WAITING };
+enum process_undo { PROCESS_UNDO_NONE, PROCESS_UNDO_SIGNAL, PROCESS_UNDO_START };
+enum entry_kind { ENTRY_CALL, ENTRY_WAIT, ENTRY_SLEEP };
+enum entry_outcome { ENTRY_OPEN, ENTRY_RESULT, ENTRY_FAILURE, ENTRY_SIGNAL, ENTRY_TIMEOUT };
+enum signal_state { SIGNAL_UNUSED, SIGNAL_USED, SIGNAL_UNDOING, SIGNAL_UNDONE, SIGNAL_FLAGGED };
+
+static constexpr size_t PROCESS_MESSAGE_BYTES_MAX = 1024;
+/* Begins the reason of a process whose function has thrown; common/codec/conceal.c knows it. */
+#define PROCESS_REASON_FAILED "the process has failed: "
+
+struct process_state {
+    enum process_phase phase;
+    uint32_t length, value_bytes; /* of the journal */
+    uint32_t signals;
+    uint64_t awaited;  /* the hash of the xid of the call that must vote or end; 0: none */
+    bool has_progress; /* the run that is due has added to the journal */
+    /* Of the call at the open position. */
+    uint32_t attempts;
+    int64_t give_up_us;
+    /* Of the wait at the open position; 0: it has no limit.  A date is a wall time. */
+    int64_t deadline_us;
+    bool is_date;
+    /* After the decision. */
+    uint32_t passed_positions, passed_signals;
+    bool must_undo_start;
+    enum process_undo undo; /* that is due */
+    uint32_t undone_signal;
+};
+
+/* A loaded process.  `xid` is borrowed from the caller, and must not point into the store. */
+struct process {
+    struct store_txn *store;
+    struct assent_bytes xid;
+    struct process_state state;
+    struct txn txn;
+    uint8_t error[PROCESS_MESSAGE_BYTES_MAX]; /* holds that of `txn` until it is saved */
+};
+
+/* All but `data` is a copy. */
+struct process_entry {
+    enum entry_kind kind;
+    enum entry_outcome outcome;
+    bool is_refused;
+    uint32_t signal; /* its ordinal */
+    uint64_t at_ms;
+    struct store_key name, call;
+    struct assent_bytes data; /* the result or the message of a call */
+};
+
+/* All but `value` is a copy. */
+struct process_signal {
+    enum signal_state state;
+    bool has_undo;
+    uint32_t position; /* at which it was used; UINT32_MAX: none */
+    uint64_t at_ms;
+    uint64_t identity; /* the same if a restored cluster gets its id again */
+    struct store_key name, id;
+    struct assent_bytes value;
+};
+
+struct process_start {
+    uint32_t version;
+    uint64_t at_ms;
+    struct assent_bytes context;
+};
+
+/* ---- rows.c.  What a load borrows from the store may be passed to a put. ---- */
+
+/* False: it is no process, or its removal has begun. */
+[[nodiscard]] bool process_load(struct store_txn *store, struct assent_bytes xid, struct process *p);
+/* The same, with a refusal. */
+[[nodiscard]] int process_find(struct apply *a, struct assent_bytes xid, struct process *p);
+/* Its state and its head. */
+void process_save(struct apply *a, struct process *p);
+
+struct process_start process_load_start(const struct process *p);
+void process_put_start(const struct process *p, const struct process_start *start);
+void process_load_entry(const struct process *p, uint32_t position, struct process_entry *entry);
+/* At the open position. */
+void process_put_entry(const struct process *p, const struct process_entry *entry);
+void process_load_signal(const struct process *p, uint32_t ordinal, struct process_signal *signal);
+void process_put_signal(const struct process *p, uint32_t ordinal, const struct process_signal *signal);
+/* The prefix of a kind of rows, followed by `name` unless that is empty. */
+struct assent_bytes process_make_key(struct store_key *k, const struct process *p, enum process_row kind,
+                                     struct assent_bytes name);
+
+/* The size of a value before it was encrypted, or slightly less. */
+size_t process_measure_value(struct assent_bytes value);
+/* Refuse a value above `bytes_max` with `code`. */
+[[nodiscard]] int process_check_value(struct apply *a, const char *field, struct assent_bytes value,
+                                      size_t bytes_max, int code);
+
+static inline struct store_key process_copy_text(struct assent_bytes text)
+{
+    struct store_key copy;
+    key_init(&copy);
+    key_tail(&copy, text);
+    return copy;
+}
+
+static inline uint64_t process_hash_xid(struct assent_bytes xid)
+{
+    return store_hash(xid, 0) | 1;
+}
+
+/* ---- proceed.c.  None of these saves the process, unless it flags it. ---- */
+
+/* A run that is in progress goes on by itself, and any other must be woken. */
+enum process_mover { MOVED_BY_RUN, MOVED_BY_OTHER };
+/* Record what has happened at the open position, and plan what comes next. */
+void process_proceed(struct apply *a, struct process *p, enum process_mover mover);
+/* Replace the run or undo that is due, whose report will then be ignored.  0: none is due. */
+void process_plan_callback(struct apply *a, struct process *p, int64_t due_us);
+/* Count a failure, and try again after the back-off. */
+void process_back_off(struct apply *a, struct process *p, struct assent_bytes error);
+void process_forget_failures(struct process *p);
+
+/* ---- signal.c ---- */
+
+/* A later declaration may add an undo, but not take it away. */
+void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo);
+/* Use the oldest unused signal of the name at the open position.  False: there is none. */
+bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *ordinal);
+/* Of a decided process: mark an unused signal as one to undo, or else flag it.  True: it has an undo. */
+bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal);
+
+/* ---- dates.c: the deadline of the wait at the open position ---- */
+
+bool process_is_overdue(const struct apply *a, const struct process *p);
+void process_set_deadline(struct apply *a, const struct process *p);
+void process_clear_deadline(const struct process *p);
+
+/* ---- view.c ---- */
+
+/* An entry as a run gets it. */
+void process_write_entry(const struct process *p, uint32_t position, struct codec_writer *out);
+
+#endif /* STATEMACHINE_PROCESS_ROWS_H */

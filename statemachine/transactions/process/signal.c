@@ -1,0 +1,177 @@
+/* Signals.  Each one that is accepted ends as used, undone or flagged:
+ *
+ *   UNUSED --a wait takes it--> USED --the process rolls back, and it has an undo--> UNDOING --> UNDONE
+ *      |-----the process is decided, and it has an undo---------------------------------^
+ *      '-----it has none, or an operator has stopped the process--> FLAGGED */
+#include <stdio.h>
+
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/usage.h"
+#include "statemachine/transactions/process/rows.h"
+
+enum declaration { UNDECLARED, DECLARED, DECLARED_WITH_UNDO };
+
+static enum declaration find_declaration(const struct process *p, struct assent_bytes name)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    if (!store_get(p->store, STORE_BRANCHES, process_make_key(&k, p, PROCESS_ROW_NAME, name), &row))
+        return UNDECLARED;
+    return row_take_u8(&row) != 0 ? DECLARED_WITH_UNDO : DECLARED;
+}
+
+void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo)
+{
+    const uint8_t row = has_undo;
+    struct store_key k;
+    if (find_declaration(p, name) < (has_undo ? DECLARED_WITH_UNDO : DECLARED))
+        usage_put(p->store, STORE_BRANCHES, process_make_key(&k, p, PROCESS_ROW_NAME, name),
+                  (struct assent_bytes){&row, 1});
+}
+
+static struct assent_bytes make_unused_key(struct store_key *k, const struct process *p,
+                                           struct assent_bytes name, uint32_t ordinal)
+{
+    (void)process_make_key(k, p, PROCESS_ROW_UNUSED, name);
+    key_u64(k, ordinal);
+    return key_bytes(k);
+}
+
+/* Load an unused signal, which is about to get another state.  Its undo may have been declared since. */
+static void take_unused(const struct process *p, uint32_t ordinal, struct process_signal *signal)
+{
+    struct store_key k;
+    process_load_signal(p, ordinal, signal);
+    const bool is_declared = find_declaration(p, key_bytes(&signal->name)) == DECLARED_WITH_UNDO;
+    (void)usage_del(p->store, STORE_BRANCHES, make_unused_key(&k, p, key_bytes(&signal->name), ordinal));
+    process_load_signal(p, ordinal, signal); /* its value was borrowed */
+    signal->has_undo = signal->has_undo || is_declared;
+}
+
+bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *ordinal)
+{
+    struct store_key prefix;
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    struct process_signal signal;
+    if (p->state.signals == 0)
+        return false;
+    store_cursor_open_prefix(&cursor, p->store, STORE_BRANCHES,
+                             process_make_key(&prefix, p, PROCESS_ROW_UNUSED, name));
+    const bool found = store_cursor_seek(&cursor, key_bytes(&prefix), &key, NULL);
+    if (found) {
+        (void)row_take(&key, prefix.size);
+        *ordinal = (uint32_t)row_take_u64(&key);
+    }
+    store_cursor_close(&cursor);
+    if (!found)
+        return false;
+    take_unused(p, *ordinal, &signal);
+    signal.state = SIGNAL_USED;
+    signal.position = p->state.length;
+    process_put_signal(p, *ordinal, &signal);
+    return true;
+}
+
+bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal)
+{
+    char error[ASSENT_NAME_BYTES_MAX + 96];
+    struct process_signal signal;
+    take_unused(p, ordinal, &signal);
+    const bool is_undone = signal.has_undo && p->txn.status != TXN_STOPPED;
+    signal.state = is_undone ? SIGNAL_UNDOING : SIGNAL_FLAGGED;
+    process_put_signal(p, ordinal, &signal);
+    if (is_undone)
+        return true;
+    (void)snprintf(error, sizeof error, "the process has neither used nor undone the signal %.*s",
+                   (int)signal.name.size, (const char *)signal.name.bytes);
+    txn_flag(a, p->xid, &p->txn, TXN_OUTCOME_HEURISTIC, bytes_of(error));
+    return false;
+}
+
+/* ---- the command ---- */
+
+/* A row that is submitted again is the same signal. */
+static struct assent_bytes get_id(const struct command *c)
+{
+    return arg_bytes(c, arg_present(c, PROCESS_SIGNAL_ID) ? PROCESS_SIGNAL_ID : PROCESS_SIGNAL_OF_ROW);
+}
+
+static struct assent_bytes make_id_key(struct store_key *k, const struct apply *a, const struct process *p)
+{
+    (void)process_make_key(k, p, PROCESS_ROW_ID, arg_bytes(a->command, PROCESS_SIGNAL_NAME));
+    key_tail(k, get_id(a->command));
+    return key_bytes(k);
+}
+
+static uint32_t store_signal(struct apply *a, struct process *p)
+{
+    const struct assent_bytes name = arg_bytes(a->command, PROCESS_SIGNAL_NAME), id = get_id(a->command);
+    const struct process_signal signal = {
+        .has_undo = arg_bool(a->command, PROCESS_SIGNAL_HAS_UNDO, false),
+        .position = UINT32_MAX,
+        .at_ms = (uint64_t)a->wall_us / 1000,
+        .identity = id.size > 0 ? store_hash(id, store_hash(name, 0)) : a->token,
+        .name = process_copy_text(name),
+        .id = process_copy_text(id),
+        .value = arg_bytes(a->command, PROCESS_SIGNAL_VALUE),
+    };
+    const uint32_t ordinal = p->state.signals++;
+    struct store_key k;
+    process_put_signal(p, ordinal, &signal);
+    usage_put(a->txn, STORE_BRANCHES, make_unused_key(&k, p, name, ordinal), bytes_of(""));
+    if (id.size > 0)
+        usage_put(a->txn, STORE_BRANCHES, make_id_key(&k, a, p), bytes_of(""));
+    return ordinal;
+}
+
+/* Returns its fate. */
+static const char *accept_signal(struct apply *a, struct process *p)
+{
+    struct txn *t = &p->txn;
+    const uint32_t ordinal = store_signal(a, p);
+    if (txn_stands(t) == TXN_ACTIVE && t->status != TXN_STOPPED)
+        return "STORED";
+    if (!process_reject_signal(a, p, ordinal))
+        return "FLAGGED";
+    if (txn_ended(t->status)) {
+        txn_move(t, t->status == TXN_COMMITTED ? TXN_COMMITTING : TXN_ROLLING_BACK);
+        t->finished_us = 0;
+    }
+    return "UNDONE";
+}
+
+static int write_fate(struct apply *a, const struct process *p, const char *fate)
+{
+    codec_map(a->out, 3);
+    codec_pair_text(a->out, "xid", scoped_name(p->xid, NULL));
+    codec_pair_cstr(a->out, "status", txn_status_name(p->txn.status));
+    codec_pair_cstr(a->out, "fate", fate);
+    return ASSENT_OK;
+}
+
+int process_signal(struct apply *a)
+{
+    const struct command *c = a->command;
+    const struct assent_bytes name = arg_bytes(c, PROCESS_SIGNAL_NAME);
+    struct process p;
+    struct store_key k;
+    struct assent_bytes row;
+    int rv = process_check_value(a, "value", arg_bytes(c, PROCESS_SIGNAL_VALUE), PROCESS_VALUE_BYTES_MAX,
+                                 ASSENT_TOO_LARGE);
+    if (rv != ASSENT_OK || (rv = process_find(a, arg_bytes(c, PROCESS_SIGNAL_XID), &p)) != ASSENT_OK)
+        return rv;
+    if (get_id(c).size > 0 && store_get(a->txn, STORE_BRANCHES, make_id_key(&k, a, &p), &row))
+        return write_fate(a, &p, "REPEATED");
+    if (!arg_present(c, PROCESS_SIGNAL_HAS_UNDO) && find_declaration(&p, name) == UNDECLARED)
+        return refuse(a, ASSENT_INVALID, "name: the process has no signal %.*s", (int)name.size,
+                      (const char *)name.base);
+    if (p.state.signals >= PROCESS_SIGNALS_MAX)
+        return refuse(a, ASSENT_LIMIT, "a process has at most %d signals", PROCESS_SIGNALS_MAX);
+    const char *fate = accept_signal(a, &p);
+    process_proceed(a, &p, MOVED_BY_OTHER);
+    process_save(a, &p);
+    if (arg_present(c, PROCESS_SIGNAL_BY))
+        audit_act(a, "signal", p.xid, name, PROCESS_SIGNAL_BY);
+    return write_fate(a, &p, fate);
+}

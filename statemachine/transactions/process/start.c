@@ -1,0 +1,111 @@
+/* Starts and cancels processes. */
+#include "statemachine/shared/audit.h"
+#include "statemachine/transactions/message/outbox_start.h"
+#include "statemachine/transactions/process/rows.h"
+#include "statemachine/transactions/step.h"
+#include "statemachine/transactions/txn_incarnation.h"
+#include "statemachine/transactions/whole.h"
+
+static int check_start(struct apply *a, const struct txn_callback *callback)
+{
+    if (callback->signing_key.size < STEP_KEY_BYTES_MIN)
+        return refuse(a, ASSENT_INVALID, "signingKey: a process needs one of at least %d bytes",
+                      STEP_KEY_BYTES_MIN);
+    if (callback->url.size == 0)
+        return refuse(a, ASSENT_INVALID, "url: it is empty, so nobody could run the process");
+    int rv = step_check_url(a, "url", callback->url);
+    if (rv == ASSENT_OK)
+        rv = process_check_value(a, "input", callback->payload, PROCESS_VALUE_BYTES_MAX, ASSENT_TOO_LARGE);
+    if (rv == ASSENT_OK)
+        rv = process_check_value(a, "context", arg_bytes(a->command, PROCESS_START_CONTEXT),
+                                 PROCESS_CONTEXT_BYTES_MAX, ASSENT_TOO_LARGE);
+    return rv;
+}
+
+/* Lists, statistics and pauses go by the business type, so its default is the name. */
+static void make_head(const struct apply *a, struct txn *t)
+{
+    const struct command *c = a->command;
+    const bool has_type = arg_present(c, PROCESS_START_BUSINESS_TYPE);
+    const bool has_default_owner =
+        arg_present(c, PROCESS_START_APPLICATION) && !arg_present(c, PROCESS_START_OWNER);
+    *t = (struct txn){
+        .status = TXN_ACTIVE,
+        .mode = TXN_MODE_WORKFLOW,
+        .process.is_process = true,
+        .created_us = a->now_us,
+        .incarnation = txn_choose_incarnation(a, TXN_MODE_WORKFLOW),
+        .retry = retry_default,
+        .business_type = arg_bytes(c, has_type ? PROCESS_START_BUSINESS_TYPE : PROCESS_START_NAME),
+        .business_key = arg_bytes(c, PROCESS_START_BUSINESS_KEY),
+        .default_owner = has_default_owner,
+        .owner = arg_bytes(c, has_default_owner ? PROCESS_START_APPLICATION : PROCESS_START_OWNER),
+        .traceparent = arg_bytes(c, PROCESS_START_TRACEPARENT),
+        .tracestate = arg_bytes(c, PROCESS_START_TRACESTATE),
+    };
+}
+
+int process_start(struct apply *a)
+{
+    const struct command *c = a->command;
+    const struct codec_node *signals = codec_at(c->args, PROCESS_START_SIGNALS);
+    const struct txn_callback callback = {.url = arg_bytes(c, PROCESS_START_URL),
+                                          .name = arg_bytes(c, PROCESS_START_NAME),
+                                          .payload = arg_bytes(c, PROCESS_START_INPUT),
+                                          .signing_key = arg_bytes(c, PROCESS_START_SIGNING_KEY)};
+    struct process p = {.store = a->txn,
+                        .xid = arg_bytes(c, PROCESS_START_XID),
+                        .state.must_undo_start = arg_bool(c, PROCESS_START_HAS_UNDO, false)};
+    const int rv = check_start(a, &callback);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (txn_load(a->txn, p.xid, &p.txn)) {
+        const bool is_same =
+            p.txn.process.is_process && bytes_equal(txn_callback_load(a->txn, p.xid).name, callback.name);
+        return is_same ? txn_answer_begin(a, p.xid, &p.txn, false) : txn_exists(a, p.xid, &p.txn);
+    }
+    make_head(a, &p.txn);
+    txn_callback_put(a->txn, p.xid, &callback);
+    process_put_start(&p, &(struct process_start){.version = (uint32_t)arg_uint(c, PROCESS_START_VERSION, 0),
+                                                  .at_ms = (uint64_t)a->wall_us / 1000,
+                                                  .context = arg_bytes(c, PROCESS_START_CONTEXT)});
+    for (uint32_t i = 0; i < codec_size(signals); i++) {
+        const struct codec_node *signal = codec_at(signals, i);
+        process_declare_signal(&p, codec_as_bytes(codec_at(signal, PROCESS_DECLARED_NAME)),
+                               codec_as_bool(codec_at(signal, PROCESS_DECLARED_HAS_UNDO)));
+    }
+    process_save(a, &p);
+    outbox_record_start(a, p.xid, &p.txn, PROCESS_START_OF_ROW);
+    return txn_answer_begin(a, p.xid, &p.txn, true);
+}
+
+/* A row has committed with the application's own cancellation, so it cannot be refused. */
+int process_cancel(struct apply *a)
+{
+    const struct command *c = a->command;
+    const struct assent_bytes reason = text_cut(arg_bytes(c, PROCESS_CANCEL_REASON), AUDIT_REASON_BYTES_MAX);
+    struct process p;
+    struct txn *t = &p.txn;
+    const int rv = process_find(a, arg_bytes(c, PROCESS_CANCEL_XID), &p);
+    if (rv != ASSENT_OK)
+        return rv;
+    const enum txn_status before = t->status, stands = txn_stands(t);
+    const bool is_too_late = before == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED;
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT || (is_too_late && !arg_present(c, PROCESS_CANCEL_OF_ROW)))
+        return txn_decided(a, t);
+    if (is_too_late) {
+        txn_flag(a, p.xid, t, TXN_OUTCOME_HEURISTIC,
+                 bytes_of("the process has been cancelled by an outbox row, too late to roll back"));
+    } else if (stands == TXN_ACTIVE) {
+        t->asked = true;
+        txn_back(a, p.xid, t, reason.size > 0 ? reason : bytes_of("cancelled"));
+    }
+    if (arg_present(c, PROCESS_CANCEL_BY))
+        audit_put(a, &(struct audit){.by = arg_bytes(c, PROCESS_CANCEL_BY),
+                                     .act = bytes_of("cancel"),
+                                     .reason = reason,
+                                     .xid = p.xid,
+                                     .before = before,
+                                     .after = t->status});
+    return txn_answer(a, p.xid, t);
+}

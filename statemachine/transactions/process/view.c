@@ -1,0 +1,211 @@
+/* Writes what GET /process/{xid} shows, and the bodies of runs and undos. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "statemachine/transactions/process/rows.h"
+#include "statemachine/transactions/txn_incarnation.h"
+#include "statemachine/transactions/whole.h"
+
+/* Of the values in one response.  The signals alone may have 64 MiB. */
+static constexpr size_t SHOWN_BYTES_MAX = 4 * 1024 * 1024;
+/* What an entry has beside its value. */
+static constexpr size_t ENTRY_BYTES_MAX = 256;
+
+static const char *const kind_names[] = {"call", "wait", "sleep"};
+
+/* An absent value is null, and one beyond the budget is left out. */
+static void write_value(struct codec_writer *out, struct assent_bytes value, size_t *budget)
+{
+    if (value.size > *budget) {
+        codec_pair_bool(out, "valueOmitted", true);
+        return;
+    }
+    *budget -= value.size;
+    codec_pair_json(out, "value", value);
+}
+
+static void write_entry(const struct process *p, uint32_t position, bool shows_xid, size_t *budget,
+                        struct codec_writer *out)
+{
+    static const char *const outcomes[] = {"", "result", "failure", "signal", "timeout"};
+    static const uint32_t outcome_pairs[] = {0, 1, 2, 1, 0};
+    struct process_entry entry;
+    struct process_signal signal;
+    const uint32_t mark = store_mark_values(p->store);
+    process_load_entry(p, position, &entry);
+    shows_xid = shows_xid && entry.kind == ENTRY_CALL;
+    codec_map(out, 4 + outcome_pairs[entry.outcome] + shows_xid);
+    codec_pair_cstr(out, "kind", kind_names[entry.kind]);
+    codec_pair_text(out, "name", key_bytes(&entry.name));
+    codec_pair_cstr(out, "outcome", outcomes[entry.outcome]);
+    codec_pair_uint(out, "atMs", entry.at_ms);
+    if (shows_xid)
+        codec_pair_text(out, "xid", scoped_name(key_bytes(&entry.call), NULL));
+    if (entry.outcome == ENTRY_FAILURE) {
+        codec_pair_text(out, "message", entry.data);
+        codec_pair_bool(out, "refused", entry.is_refused);
+    } else if (entry.outcome == ENTRY_RESULT) {
+        write_value(out, entry.data, budget);
+    } else if (entry.outcome == ENTRY_SIGNAL) {
+        process_load_signal(p, entry.signal, &signal);
+        write_value(out, signal.value, budget);
+    }
+    store_release_values(p->store, mark);
+}
+
+void process_write_entry(const struct process *p, uint32_t position, struct codec_writer *out)
+{
+    write_entry(p, position, false, &(size_t){SIZE_MAX}, out);
+}
+
+/* Five pairs. */
+static void write_start(const struct process *p, struct codec_writer *out)
+{
+    const struct txn_callback callback = txn_callback_load(p->store, p->xid);
+    const struct process_start start = process_load_start(p);
+    codec_pair_text(out, "name", callback.name);
+    codec_pair_uint(out, "version", start.version);
+    codec_pair_json(out, "input", callback.payload);
+    codec_pair_json(out, "context", start.context);
+    codec_pair_uint(out, "startedMs", start.at_ms);
+}
+
+/* ---- callbacks ---- */
+
+/* The branch names its guard row.  It has the incarnation, because a later process may take the id. */
+static void write_undo(const struct process *p, struct codec_writer *out, struct store_key *branch)
+{
+    char incarnation[INCARNATION_DIGITS + 1], name[INCARNATION_DIGITS + 32];
+    struct process_signal signal = {.identity = 0};
+    const bool is_signal = p->state.undo == PROCESS_UNDO_SIGNAL;
+    codec_map(out, is_signal ? 7 : 5);
+    write_start(p, out);
+    if (is_signal) {
+        process_load_signal(p, p->state.undone_signal, &signal);
+        codec_pair_text(out, "signal", key_bytes(&signal.name));
+        codec_pair_json(out, "value", signal.value);
+    }
+    (void)snprintf(name, sizeof name, "undo-%s-%016" PRIx64,
+                   incarnation_write(incarnation, p->txn.incarnation), signal.identity);
+    *branch = process_copy_text(bytes_of(name));
+}
+
+bool process_write_callback(struct store_txn *store, struct assent_bytes xid, size_t bytes_max,
+                            struct codec_writer *out, struct store_key *branch)
+{
+    struct process p;
+    const bool exists = process_load(store, xid, &p);
+    assert(exists);
+    key_init(branch);
+    if (p.txn.status != TXN_ACTIVE) {
+        write_undo(&p, out, branch);
+        return true;
+    }
+    if (p.state.value_bytes + p.state.length * ENTRY_BYTES_MAX > bytes_max)
+        return false;
+    codec_map(out, 6);
+    write_start(&p, out);
+    codec_cstr(out, "journal");
+    codec_list(out, p.state.length);
+    for (uint32_t i = 0; i < p.state.length; i++)
+        process_write_entry(&p, i, out);
+    return true;
+}
+
+/* ---- the status ---- */
+
+static void write_signal(const struct process *p, uint32_t ordinal, size_t *budget, struct codec_writer *out)
+{
+    static const char *const states[] = {"UNUSED", "USED", "UNDOING", "UNDONE", "FLAGGED"};
+    struct process_signal signal;
+    const uint32_t mark = store_mark_values(p->store);
+    process_load_signal(p, ordinal, &signal);
+    const bool was_used = signal.position != UINT32_MAX;
+    codec_map(out, 5 + was_used);
+    codec_pair_text(out, "name", key_bytes(&signal.name));
+    codec_pair_text(out, "id", key_bytes(&signal.id));
+    write_value(out, signal.value, budget);
+    codec_pair_uint(out, "atMs", signal.at_ms);
+    codec_pair_cstr(out, "state", states[signal.state]);
+    if (was_used)
+        codec_pair_uint(out, "position", signal.position);
+    store_release_values(p->store, mark);
+}
+
+static bool has_current(const struct process *p)
+{
+    const bool is_undecided = txn_stands(&p->txn) == TXN_ACTIVE && p->txn.status != TXN_STOPPED;
+    return p->state.phase != PROCESS_RUNNING || (p->state.attempts > 0 && is_undecided);
+}
+
+/* Between two attempts of a call, it shows the last one. */
+static void write_current(struct apply *a, const struct process *p)
+{
+    const struct process_state *s = &p->state;
+    struct process_entry entry;
+    process_load_entry(p, s->length, &entry);
+    const bool is_call = entry.kind == ENTRY_CALL;
+    const int64_t next_us = is_call ? p->txn.whole_due_us : s->deadline_us;
+    codec_cstr(a->out, "current");
+    codec_map(a->out, (is_call ? 4u : 2u) + (next_us != 0));
+    codec_pair_cstr(a->out, "kind", kind_names[entry.kind]);
+    codec_pair_text(a->out, "name", key_bytes(&entry.name));
+    if (is_call) {
+        codec_pair_text(a->out, "xid", scoped_name(key_bytes(&entry.call), NULL));
+        codec_pair_uint(a->out, "attempts", s->attempts);
+    }
+    if (next_us != 0)
+        codec_pair_uint(a->out, is_call ? "nextAttemptMs" : "untilMs",
+                        (uint64_t)(!is_call && s->is_date ? next_us : wall_of(a->wall, next_us)) / 1000);
+}
+
+/* With `failed`, the reason is the application's message, which viewers do not see. */
+static void write_reason(const struct txn *t, struct codec_writer *out)
+{
+    struct assent_bytes reason = t->reason;
+    const bool has_failed = bytes_have_prefix(reason, bytes_of(PROCESS_REASON_FAILED));
+    if (has_failed)
+        (void)row_take(&reason, strlen(PROCESS_REASON_FAILED));
+    codec_pair_text(out, "reason", reason);
+    codec_pair_bool(out, "failed", has_failed);
+}
+
+int query_process(struct apply *a)
+{
+    struct process p;
+    struct codec_writer *out = a->out;
+    const struct txn *t = &p.txn;
+    size_t budget = SHOWN_BYTES_MAX;
+    const int rv = process_find(a, arg_bytes(a->command, QUERY_PROCESS_XID), &p);
+    if (rv != ASSENT_OK)
+        return rv;
+    const bool has_outcome = t->outcome != TXN_OUTCOME_NONE, has_error = t->error.size > 0;
+    const bool has_reason = t->reason.size > 0 && t->status != TXN_ACTIVE;
+    const bool has_result = txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED;
+    codec_map(out, 10 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
+                       has_result + has_current(&p));
+    codec_pair_text(out, "xid", scoped_name(p.xid, NULL));
+    txn_show_incarnation(out, t);
+    write_start(&p, out);
+    codec_pair_cstr(out, "status", txn_status_name(t->status));
+    codec_pair_uint(out, "failures", t->failures);
+    if (has_outcome)
+        codec_pair_cstr(out, "outcome", txn_outcome_name(t->outcome));
+    if (has_result)
+        codec_pair_json(out, "result", txn_row_get(a->txn, p.xid, TXN_ROW_RESULT));
+    if (has_reason)
+        write_reason(t, out);
+    if (has_error)
+        codec_pair_text(out, "error", t->error);
+    if (has_current(&p))
+        write_current(a, &p);
+    codec_cstr(out, "journal");
+    codec_list(out, p.state.length);
+    for (uint32_t i = 0; i < p.state.length; i++)
+        write_entry(&p, i, true, &budget, out);
+    codec_cstr(out, "signals");
+    codec_list(out, p.state.signals);
+    for (uint32_t i = 0; i < p.state.signals; i++)
+        write_signal(&p, i, &budget, out);
+    return ASSENT_OK;
+}
