@@ -9,7 +9,7 @@
 #include <strings.h>
 
 #include "common/codec/bytes.h"
-#include "common/codec/commands/outbox_row.h"
+#include "common/codec/commands/process.h"
 #include "common/codec/text.h"
 #include "common/codec/trace.h"
 #include "node/api/http/arguments.h"
@@ -187,15 +187,15 @@ static void close_headers(struct row_headers *h)
 
 /* The headers replace the trace of the row's other fields.  Invalid ones are ignored, as those of a
  * request. */
-static void set_trace(struct fields *f, uint32_t options, const struct row_headers *h)
+static void set_trace(struct fields *f, uint32_t tracestate, const struct row_headers *h)
 {
     if (h->traceparent == NULL || json_string_length(h->traceparent) > f->schema[TXN_BEGIN_TRACEPARENT].max ||
         !trace_parent_valid(bytes_of(json_string_value(h->traceparent))))
         return;
-    f->value[TXN_BEGIN_TRACEPARENT].size = f->value[TRACESTATE_AT(options)].size = 0;
+    f->value[TXN_BEGIN_TRACEPARENT].size = f->value[tracestate].size = 0;
     set_text(f, TXN_BEGIN_TRACEPARENT, bytes_of(json_string_value(h->traceparent)));
     if (h->tracestate != NULL && json_string_length(h->tracestate) <= TRACESTATE_BYTES_MAX)
-        set_text(f, TRACESTATE_AT(options), bytes_of(json_string_value(h->tracestate)));
+        set_text(f, tracestate, bytes_of(json_string_value(h->tracestate)));
 }
 
 /* ---- the command ---- */
@@ -218,7 +218,7 @@ static void set_message(struct fields *message, struct arguments *arguments, con
     (void)open_value(message, MESSAGE_ORDERING_KEY);
     set_text(message, MESSAGE_ORDERING_KEY, cells[OUTBOX_KEY]);
     set_text(message, MESSAGE_AFTER, after.size > 0 ? after : none);
-    set_trace(message, MESSAGE_OPTIONS, headers);
+    set_trace(message, TRACESTATE_AT(MESSAGE_OPTIONS), headers);
     codec_writer_close(&step.values);
 }
 
@@ -234,7 +234,7 @@ static void set_saga(struct fields *saga, struct arguments *arguments, const str
         (void)snprintf(saga->why, OUTBOX_ERROR_BYTES,
                        "payload: the row of a saga needs a JSON object with steps");
     (void)open_value(saga, SAGA_SUBMIT_OPTIONS + OPTION_PARENT); /* the row waits for its own parent to end */
-    set_trace(saga, SAGA_SUBMIT_OPTIONS, headers);
+    set_trace(saga, TRACESTATE_AT(SAGA_SUBMIT_OPTIONS), headers);
 }
 
 /* The fields of common/codec/commands/outbox_row.h, which begin at `at`. */
@@ -252,25 +252,86 @@ static void set_origin(struct fields *f, uint32_t at, uint32_t level, const stru
         set_true(f, at + OF_ROW_MAY_HAVE_RUN);
 }
 
+static bool is_empty_object(struct assent_bytes column)
+{
+    return column.size == 0 || bytes_equal(column, bytes_of("{}"));
+}
+
+/* The row's own xid only tells a signal from its repetition. */
+static void set_process(struct fields *f, uint32_t type, struct arguments *arguments,
+                        const struct assent_bytes *cells, const struct row_headers *headers)
+{
+    const bool is_signal = type == COMMAND_PROCESS_SIGNAL;
+    struct row_headers options = split_headers(cells[OUTBOX_OPTIONS]);
+    if (!is_empty_object(options.others) || !is_empty_object(cells[OUTBOX_STEP_OPTIONS]))
+        (void)snprintf(f->why, OUTBOX_ERROR_BYTES,
+                       "options, step_options: the row of a process has none but its trace");
+    read_options(f, arguments, cells[OUTBOX_PAYLOAD], (struct assent_bytes){NULL, 0});
+    if (type == COMMAND_PROCESS_START) {
+        set_trace(f, PROCESS_START_TRACESTATE, &options);
+        set_trace(f, PROCESS_START_TRACESTATE, headers);
+    } else {
+        (void)open_value(f, is_signal ? PROCESS_SIGNAL_BY : PROCESS_CANCEL_BY); /* nobody has logged in */
+        set_text(f, is_signal ? PROCESS_SIGNAL_OF_ROW : PROCESS_CANCEL_OF_ROW, cells[OUTBOX_XID]);
+    }
+    close_headers(&options);
+}
+
+static uint32_t choose_command(struct assent_bytes url)
+{
+    static const struct {
+        const char *url;
+        uint32_t type;
+    } rows[] = {{OUTBOX_SAGA_URL, COMMAND_SAGA_SUBMIT},
+                {OUTBOX_START_URL, COMMAND_PROCESS_START},
+                {OUTBOX_PROCESS_PREFIX "signal", COMMAND_PROCESS_SIGNAL},
+                {OUTBOX_PROCESS_PREFIX "cancel", COMMAND_PROCESS_CANCEL}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        if (bytes_equal(url, bytes_of(rows[i].url)))
+            return rows[i].type;
+    return COMMAND_MESSAGE_SUBMIT;
+}
+
+/* The relay knows the process of a row only by its key. */
+static int check_process_key(const struct command *command, struct assent_bytes key, char *why)
+{
+    const struct assent_bytes prefix = bytes_of(OUTBOX_PROCESS_PREFIX);
+    const struct assent_bytes id = scoped_name(arg_bytes(command, TXN_BEGIN_XID), NULL);
+    if (command->type == COMMAND_MESSAGE_SUBMIT || command->type == COMMAND_SAGA_SUBMIT ||
+        (bytes_have_prefix(key, prefix) &&
+         bytes_equal((struct assent_bytes){key.base + prefix.size, key.size - prefix.size}, id)))
+        return ASSENT_OK;
+    (void)snprintf(why, OUTBOX_ERROR_BYTES, "ordering_key: it must be '%s' followed by the payload's xid",
+                   OUTBOX_PROCESS_PREFIX);
+    return ASSENT_INVALID;
+}
+
 static void write_command(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
                           struct assent_bytes after, bool may_have_run, struct codec_writer *out, char *why)
 {
     const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(outbox->ns)};
-    const bool is_saga = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_SAGA_URL));
-    const uint32_t type = is_saga ? COMMAND_SAGA_SUBMIT : COMMAND_MESSAGE_SUBMIT;
+    const uint32_t type = choose_command(cells[OUTBOX_URL]);
+    const bool is_saga = type == COMMAND_SAGA_SUBMIT, is_message = type == COMMAND_MESSAGE_SUBMIT;
     struct arguments *arguments = &node->http_requests->arguments;
     struct row_headers headers = split_headers(cells[OUTBOX_HEADERS]);
-    struct fields f = {.schema = command_schema(type)->fields, .column = is_saga ? "payload" : "options"};
+    struct fields f = {.schema = command_schema(type)->fields, .column = is_message ? "options" : "payload"};
     f.why = why;
     codec_writer_init(&f.values);
     if (is_saga)
         set_saga(&f, arguments, cells, &headers);
-    else
+    else if (is_message)
         set_message(&f, arguments, cells, &headers, after);
-    set_text(&f, TXN_BEGIN_XID, cells[OUTBOX_XID]);
-    set_text(&f, is_saga ? SAGA_SUBMIT_OF_ROW : MESSAGE_OF_ROW, bytes_of(outbox->resource));
-    if (is_saga)
-        set_origin(&f, SAGA_SUBMIT_OF_ROW, upgrade_level(&node->upgrade), cells, may_have_run);
+    else
+        set_process(&f, type, arguments, cells, &headers);
+    if (is_saga || is_message)
+        set_text(&f, TXN_BEGIN_XID, cells[OUTBOX_XID]);
+    if (is_message)
+        set_text(&f, MESSAGE_OF_ROW, bytes_of(outbox->resource));
+    if (is_saga || type == COMMAND_PROCESS_START) {
+        const uint32_t at = is_saga ? SAGA_SUBMIT_OF_ROW : PROCESS_START_OF_ROW;
+        set_text(&f, at + OF_ROW_RESOURCE, bytes_of(outbox->resource));
+        set_origin(&f, at, upgrade_level(&node->upgrade), cells, may_have_run);
+    }
     command_begin(out, type, &session, f.n);
     write_values(&f, out);
     codec_writer_close(&f.values);
@@ -289,6 +350,8 @@ int outbox_message_encode(struct node *node, const struct sm_outbox *outbox, con
         return ASSENT_INVALID;
     struct assent_bytes bytes = codec_written(out);
     int status = command_decode_forwarded(&node->answers, bytes, &command, why, OUTBOX_ERROR_BYTES);
+    if (status == ASSENT_OK)
+        status = check_process_key(&command, cells[OUTBOX_KEY], why);
     if (status == ASSENT_OK)
         status = request_check_services(node->config, &command, why, OUTBOX_ERROR_BYTES);
     if (status == ASSENT_OK) {

@@ -49,11 +49,15 @@
 #define CREATED_US                                                                                           \
     "{pg:(extract(epoch from created_at) * 1000000)::bigint|"                                                \
     "timestampdiff(microsecond, '1970-01-01', created_at)}"
-#define LACKS_MARK    "url = '" OUTBOX_SAGA_URL "' and owner is null"
+#define LACKS_MARK "url in ('" OUTBOX_SAGA_URL "', '" OUTBOX_START_URL "') and owner is null"
+#define OF_PROCESS "url like '" OUTBOX_PROCESS_PREFIX "%'"
+#define PROCESS_ID                                                                                           \
+    "case when " OF_PROCESS " then substr(ordering_key, length('" OUTBOX_PROCESS_PREFIX "') + 1) end"
 #define OLDEST(state) "coalesce((select " AGE_MS " from " IN_ORDER state " order by position limit 1), 0)"
 #define COUNT(state)  "(select count(*) from " IN_ORDER state ")"
 #define SWEEP(state, after, detail)                                                                          \
-    "(select state, xid, position, " detail ", parent_branch from " IN_ORDER state " and position > " after  \
+    "(select state, xid, position, " detail ", parent_branch, " PROCESS_ID                                   \
+    ", case when url = '" OUTBOX_START_URL "' then 1 end from " IN_ORDER state " and position > " after      \
     " order by position limit {#3})"
 /* With a list of states, PostgreSQL may read all held rows of the key first. */
 #define HAS_EARLIER(state) "(select '1' " SAME_KEY "p.state = " state " and p.position < o.position limit 1)"
@@ -98,11 +102,13 @@
 #define MAY_DRAIN(row) "select 1 from " OWNERS row " and " MAY_CLAIM
 /* A namespace could end the quoting of a DO block. */
 #define NAMED_ROW " where table_name = " QUALIFIED
+/* A signal that has come first waits for the start of its process, so it must not hold that. */
 /* clang-format off */
 #define PEEK(bound)                                                                                          \
     "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE("headers")      \
     " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                                 \
-    "p.state in ('held', 'parked', 'waiting') and p.position < o.position limit 1), position, "              \
+    "p.state in ('held', 'parked', 'waiting') and p.position < o.position "                                  \
+    "and o.url <> '" OUTBOX_START_URL "' limit 1), position, "                                               \
     "case when " LACKS_MARK " then 1 end "                                                                   \
     "from " IN_ORDER "'ready'" bound " order by position limit {#0})"
 /* clang-format on */
@@ -193,6 +199,10 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "values ({0}, '') on conflict do nothing; rollback to probe; " LOOKUP_ROW,
         "select 1 from {table} where xid = {0} {share} nowait; " LOOKUP_ROW},
     [OUTBOX_FIND_ROW] = {LOOKUP_ROW},
+    [OUTBOX_FIND_START] = {
+        "select state, error from " OWNERS " a left join {table} o {pg:|force index (held_key) }"
+        "on state in ('ready', 'held', 'parked', 'waiting') and ordering_key = {0} "
+        "and url = '" OUTBOX_START_URL "'" OWN_ROW " and a.owner = {owner} order by position limit 1"},
     [OUTBOX_LIST] = {LIST("'parked'") " union all " LIST("'waiting'") " order by position limit {#1}"},
     [OUTBOX_RETRY_ALL] = {COUNTED("update {table} {pg:|force index (next_row) }"
                                   "set state = 'held', error = null where state = 'parked'")},
@@ -204,7 +214,8 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "step_options = coalesce({6}, step_options), parent = nullif(coalesce({7}, parent), ''), "
         "parent_branch = case when coalesce({7}, '-') <> '' then parent_branch end "
         "where xid = {0} and concat(state) = 'parked'")},
-    [OUTBOX_SKIP] = {COUNTED("delete from {table} where xid = {0} and concat(state) = 'parked'")},
+    [OUTBOX_SKIP] = {COUNTED("delete from {table} where xid = {0} and (concat(state) = 'parked' or "
+                             "(concat(state) = 'waiting' and " OF_PROCESS "))")},
     [OUTBOX_EMPTY] = {
         "set local synchronous_commit = off; delete from {table} where exists (" MAY_DRAIN(OWN_ROW) "); "
         "delete from " STAMPS " s where not exists (select 1 from {table} o where o.xid = s.xid)",
@@ -420,7 +431,7 @@ struct databases_request *outbox_table_run(struct databases *db, const struct ou
                                            enum outbox_statement statement, const struct assent_bytes *args,
                                            uint32_t n, databases_cb cb, void *data)
 {
-    const bool for_client = statement == OUTBOX_LOOKUP;
+    const bool for_client = statement == OUTBOX_LOOKUP || statement == OUTBOX_FIND_START;
     struct writer w;
     struct databases_request *r =
         create_request(db, table, for_client ? LOOKUP_TIMEOUT_MS : TIMEOUT_MS, cb, data, &w);

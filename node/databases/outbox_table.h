@@ -12,6 +12,9 @@
 #define OUTBOX_VOID_URL "void:"
 /* The row starts a saga, whose fields are its payload. */
 #define OUTBOX_SAGA_URL "saga:"
+/* Begins the URLs of the rows that start, signal and cancel a process.  With its id, it is their key. */
+#define OUTBOX_PROCESS_PREFIX "process:"
+#define OUTBOX_START_URL      OUTBOX_PROCESS_PREFIX "start"
 
 struct outbox_table {
     struct sm_outbox stored;
@@ -33,7 +36,7 @@ enum outbox_statement {
     OUTBOX_SEARCH,  /* -> namespace, resource; the tables that this cluster drained before its last restore */
     OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
     /* limit, first position, a position that was taken -> xid, bytes, 1 if an earlier row holds its key,
-     * position, 1 if it starts a saga and has no mark; the first ready rows.  A last row without bytes means
+     * position, 1 if it starts a saga or process and has no mark; the first ready rows.  A last row without bytes means
      * that more are still unsorted. */
     OUTBOX_PEEK,
     /* earlier senders -> the last position that was taken, the senders that may not have committed one up to
@@ -42,7 +45,7 @@ enum outbox_statement {
     /* xids -> enum outbox_column; no rows without ownership, or if the first is gone.  It writes to that one,
      * so when it has ended, all that was visible before it is durable and replicated. */
     OUTBOX_FETCH,
-    /* The same, but first it gives the table's `mark` to those that start a saga and have none. */
+    /* The same, but first it gives the table's `mark` to those that need one. */
     OUTBOX_MARK_AND_FETCH,
     /* three positions, limit -> enum outbox_sweep_column; submitted, waiting and held rows after these */
     OUTBOX_SWEEP,
@@ -50,11 +53,13 @@ enum outbox_statement {
     /* xid -> state and error, empty without a row; no rows without ownership; ONGOING while it is locked */
     OUTBOX_LOOKUP,
     OUTBOX_FIND_ROW, /* the same for a row that has committed, so it ignores locks */
-    OUTBOX_LIST,     /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
+    /* key -> as OUTBOX_FIND_ROW, for the first row that would start that process and is not submitted */
+    OUTBOX_FIND_START,
+    OUTBOX_LIST, /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
     /* These return the number of parked rows that they have changed.  The sweep releases those. */
     OUTBOX_RETRY_ALL,
     OUTBOX_CORRECT, /* xid, then url, key, payload, headers, options, step options, parent; NULL: it stays */
-    OUTBOX_SKIP,    /* xid */
+    OUTBOX_SKIP,    /* xid; it also takes a row that waits for its process */
     OUTBOX_EMPTY,   /* deletes all rows, if the cluster may drain the table */
     OUTBOX_STATEMENT_NR
 };
@@ -75,8 +80,17 @@ enum outbox_column {
     OUTBOX_CREATED_US,
     OUTBOX_MARK /* the column `owner` */
 };
-/* DETAIL is the owner of a submitted row, the parent of a waiting one, and 1 if a held one must stay. */
-enum outbox_sweep_column { SWEEP_STATE, SWEEP_XID, SWEEP_POSITION, SWEEP_DETAIL, SWEEP_PARENT_BRANCH };
+/* DETAIL is the owner of a submitted row, the parent of a waiting one, and 1 if a held one must stay.
+ * PROCESS is the id of the row's process, if it has one. */
+enum outbox_sweep_column {
+    SWEEP_STATE,
+    SWEEP_XID,
+    SWEEP_POSITION,
+    SWEEP_DETAIL,
+    SWEEP_PARENT_BRANCH,
+    SWEEP_PROCESS,
+    SWEEP_IS_START
+};
 enum outbox_list_column {
     LISTED_XID,
     LISTED_POSITION,

@@ -30,7 +30,7 @@ static constexpr int PROPOSAL_WAITS = -1;
 struct proposal_check {
     /* ASSENT_OK passes the command on.  Any other status refuses it, and may set `why`. */
     int (*run)(struct proposal *p);
-    uint8_t types[5]; /* of the commands that it checks; none: all */
+    uint8_t types[6]; /* of the commands that it checks; none: all */
     /* The node closes during the wait: free `state`.  NULL: the wait ends by itself then. */
     void (*cancel)(struct proposal *p);
     /* After proposal_watch_end(), the proposal ends with this.  True: it begins again at this row. */

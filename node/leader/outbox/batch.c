@@ -23,9 +23,9 @@ struct entry {
     uint64_t key_hash;
     bool leads;        /* it is proposed and new, so that the next row of its key may name it */
     bool is_discarded; /* what is proposed is only the record of that */
-    /* Of the row of a saga. */
+    /* Of a row that starts a saga or a process. */
     bool may_have_run;  /* see sm_outbox_may_have_run() */
-    bool has_idle_mark; /* it is marked, and has not started its saga so far */
+    bool has_idle_mark; /* it is marked, and has started nothing so far */
 };
 
 struct relay_batch {
@@ -205,6 +205,30 @@ static void read_mark(struct relay_table *t, struct entry *entry, const char *ma
     entry->has_idle_mark = !entry->may_have_run && !is_known;
 }
 
+/* Empty: it is another kind of row. */
+static struct assent_bytes find_process_id(const struct assent_bytes *cells)
+{
+    const struct assent_bytes prefix = bytes_of(OUTBOX_PROCESS_PREFIX), key = cells[OUTBOX_KEY];
+    if (!bytes_have_prefix(cells[OUTBOX_URL], prefix) || !bytes_have_prefix(key, prefix))
+        return (struct assent_bytes){NULL, 0};
+    return (struct assent_bytes){key.base + prefix.size, key.size - prefix.size};
+}
+
+/* Its command cannot name the row before it, so a batch takes one row of each process. */
+static void submit_process_row(struct relay_table *t, struct entry *entry, const struct assent_bytes *cells,
+                               const struct entry *before, int64_t age_ms, struct sm_outbox_tree *tree,
+                               struct codec_writer *command)
+{
+    const bool is_start = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_START_URL));
+    if (before != NULL)
+        t->more = true;
+    else if (!is_start &&
+             sm_outbox_awaits_process(t->relay->node->sm, &t->table.stored, find_process_id(cells)))
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING);
+    else if (entry->may_have_run || !set_aside(t, entry, cells, NULL, age_ms, tree, command))
+        (void)propose_row(t, entry, cells, NULL, command);
+}
+
 void batch_submit(struct relay_table *t, const struct databases_answer *rows)
 {
     struct sm *sm = t->relay->node->sm;
@@ -228,17 +252,22 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
         (void)snprintf(entry->xid, sizeof entry->xid, "%s", outbox_get_text(rows, batch->n, OUTBOX_XID));
         const struct entry *before = find_before(batch, rows, batch->n);
         const int64_t age_ms = strtoll(outbox_get_text(rows, batch->n, OUTBOX_AGE_MS), NULL, 10);
-        const bool is_saga = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_SAGA_URL));
+        const bool needs_mark = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_SAGA_URL)) ||
+                                bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_START_URL));
+        const struct assent_bytes process = find_process_id(cells);
         const bool is_known =
-            sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID], 0) != SM_MESSAGE_ABSENT;
-        if (is_saga && cells[OUTBOX_MARK].base != NULL)
+            sm_outbox_check_message(sm, &t->table.stored, process.size > 0 ? process : cells[OUTBOX_XID],
+                                    0) != SM_MESSAGE_ABSENT;
+        if (needs_mark && cells[OUTBOX_MARK].base != NULL)
             read_mark(t, entry, outbox_get_text(rows, batch->n, OUTBOX_MARK), age_ms, is_known);
         if (batch->error[0] != 0)
             postpone_row(t, entry);
-        else if (is_saga && cells[OUTBOX_MARK].base == NULL)
+        else if (needs_mark && cells[OUTBOX_MARK].base == NULL)
             lacks_marks = true;
         else if (bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
             (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+        else if (process.size > 0)
+            submit_process_row(t, entry, cells, before, age_ms, &tree, &command);
         else if (is_known || entry->may_have_run) /* the latter has passed its parent, which may be lost */
             (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
         else if (before != NULL && !before->leads)

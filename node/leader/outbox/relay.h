@@ -15,6 +15,9 @@
  * is known not to have started the saga.  A row that is taken back from another owner keeps that owner as its
  * mark.  statemachine/outbox.h says what a mark proves.
  *
+ * The rows of a process have its id in their key, and all stay until it has ended.  The one that starts it is
+ * marked like a saga's.  The others wait for that start, which may come later or from another table.
+ *
  *     relay.c    which tables are drained, and when
  *     round.c    one round on one table
  *     floor.c    below which position no row is ready

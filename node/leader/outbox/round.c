@@ -338,6 +338,10 @@ static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_st
     if (state == OUTBOX_HELD)
         return *detail != 0 ? state : OUTBOX_READY;
     const struct assent_bytes parent = *detail != 0 ? bytes_of(detail) : (struct assent_bytes){NULL, 0};
+    const struct assent_bytes process = bytes_of(outbox_get_text(answer, row, SWEEP_PROCESS));
+    const bool follows_start = strcmp(outbox_get_text(answer, row, SWEEP_IS_START), "1") != 0;
+    if (state == OUTBOX_WAITING && follows_start && sm_outbox_awaits_process(sm, stored, process))
+        return state;
     if (state == OUTBOX_WAITING)
         return sm_outbox_check_parent(sm, stored, parent, branch, tree) == SM_PARENT_OPEN ? state
                                                                                           : OUTBOX_READY;
@@ -345,7 +349,8 @@ static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_st
         t->claimed = false; /* somebody else has worked on the table */
         return state;
     }
-    const enum sm_outbox_message message = sm_outbox_check_message(sm, stored, bytes_of(xid), t->ended_us);
+    const enum sm_outbox_message message =
+        sm_outbox_check_message(sm, stored, process.size > 0 ? process : bytes_of(xid), t->ended_us);
     t->doubts |= message == SM_MESSAGE_ABSENT; /* its retention has ended */
     t->outrun_rows += message == SM_MESSAGE_ENDED_LATER;
     return message == SM_MESSAGE_OPEN || message == SM_MESSAGE_ENDED_LATER ? state : OUTBOX_DELETED;

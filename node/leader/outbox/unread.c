@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "common/codec/commands/transactions.h"
+#include "common/codec/commands/process.h"
 #include "node/leader/outbox/relay_private.h"
 #include "node/replica/context.h"
 
@@ -16,7 +16,8 @@ static constexpr uint64_t WAIT_MS = 2000;
 
 static constexpr uint32_t XID_FIELD = 0;
 static_assert(ACKNOWLEDGE_XID == XID_FIELD && MESSAGE_CANCEL_XID == XID_FIELD &&
-                  TXN_ROLLBACK_XID == XID_FIELD && TXN_ACT_XID == XID_FIELD,
+                  TXN_ROLLBACK_XID == XID_FIELD && TXN_ACT_XID == XID_FIELD &&
+                  PROCESS_SIGNAL_XID == XID_FIELD && PROCESS_CANCEL_XID == XID_FIELD,
               "the xid has one position in these commands");
 
 struct row_wait {
@@ -24,6 +25,7 @@ struct row_wait {
     struct proposal *proposal;
     struct outbox_table table; /* the one that was read last */
     uint64_t until_ms;
+    bool is_process;                  /* `xid` is its id, and not that of a row */
     char why[2 * OUTBOX_ERROR_BYTES]; /* the reason for BUSY; empty: there is none so far */
     char xid[ASSENT_XID_BYTES_MAX + 1];
 };
@@ -74,10 +76,13 @@ static void on_row_read(void *data, const struct databases_answer *answer);
 
 static bool read_row(struct row_wait *wait, const struct sm_outbox *stored)
 {
-    const struct assent_bytes xid = bytes_of(wait->xid);
+    char key[sizeof OUTBOX_PROCESS_PREFIX + sizeof wait->xid];
+    (void)snprintf(key, sizeof key, "%s%s", wait->is_process ? OUTBOX_PROCESS_PREFIX : "", wait->xid);
+    const struct assent_bytes arg = bytes_of(key);
     outbox_table_init(&wait->table, stored);
-    wait->job.request = outbox_table_run(wait->proposal->node->databases, &wait->table, OUTBOX_LOOKUP, &xid,
-                                         1, on_row_read, wait);
+    wait->job.request =
+        outbox_table_run(wait->proposal->node->databases, &wait->table,
+                         wait->is_process ? OUTBOX_FIND_START : OUTBOX_LOOKUP, &arg, 1, on_row_read, wait);
     return wait->job.request != NULL;
 }
 
@@ -100,6 +105,13 @@ static void read_next_table(struct row_wait *wait)
     }
 }
 
+/* OUTBOX_FIND_START passes over submitted rows, which a restored cluster first has to take back. */
+static bool may_miss_start(const struct row_wait *wait)
+{
+    const struct relay_table *t = relay_find_table(wait->proposal->node->relay, &wait->table.stored);
+    return wait->is_process && wait->table.stored.restored_us != 0 && (t == NULL || !t->has_counts);
+}
+
 static void on_row_read(void *data, const struct databases_answer *answer)
 {
     struct row_wait *wait = data;
@@ -113,7 +125,7 @@ static void on_row_read(void *data, const struct databases_answer *answer)
         note_reason(wait, "its outbox row has not become a transaction yet", "");
         poll_state(&wait->job);
     } else {
-        if (is_read ? answer->rows == 0 : !answer->no_table)
+        if (is_read ? answer->rows == 0 || may_miss_start(wait) : !answer->no_table)
             note_reason(wait, "it may be a row of an outbox table that cannot be read",
                         is_read ? "this cluster has not claimed the table" : answer->error);
         read_next_table(wait);
@@ -151,6 +163,8 @@ int outbox_await_row(struct proposal *p)
         return ASSENT_NOMEM;
     *wait = (struct row_wait){.job = {.resume = poll_state, .cancel = cancel_wait},
                               .proposal = p,
+                              .is_process = command->type == COMMAND_PROCESS_SIGNAL ||
+                                            command->type == COMMAND_PROCESS_CANCEL,
                               .until_ms = uv_now(node->loop) + WAIT_MS};
     (void)snprintf(wait->xid, sizeof wait->xid, "%.*s", (int)xid.size, (const char *)xid.base);
     if (!read_row(wait, &first)) {

@@ -11,6 +11,7 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/whole.h"
 
 /* How far the clock of a database may be ahead of the cluster's. */
@@ -60,6 +61,15 @@ int outbox_repeat_start(struct apply *a, struct assent_bytes xid, const struct t
         return txn_answer_begin(a, xid, there, false);
     return refuse(a, ASSENT_EXISTS, "%.*s is the xid of an earlier transaction, which is %s", (int)name.size,
                   (const char *)name.base, txn_status_name(there->status));
+}
+
+bool sm_outbox_awaits_process(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes id)
+{
+    struct store_key k;
+    struct txn t;
+    const struct assent_bytes ns = bytes_of(outbox->ns), xid = outbox_scope_xid(&k, ns, id);
+    return xid.size > 0 && (!move_serves_namespace(sm_read(sm), ns) || !txn_load(sm_read(sm), xid, &t) ||
+                            t.outcome == TXN_OUTCOME_IN_DOUBT);
 }
 
 bool sm_outbox_is_open(struct sm *sm, const struct sm_outbox *outbox, int64_t now_us)

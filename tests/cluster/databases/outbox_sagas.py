@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Rows that start sagas: a reused xid, many that wait, a restore and a move.
+"""Rows that start sagas and processes: a reused xid, many that wait, a restore and a move.
 
     outbox_sagas.py BUILD postgresql|mariadb [CHECK...]"""
 import itertools
@@ -37,6 +37,86 @@ def read_row(w, xid):
 
 def end_sagas(w):
     w.cluster.ctl("txn", "back", "--all", "status=RUNNING", *WHO, check=True)
+    w.await_states()
+
+
+def insert_process(w, verb, process, **fields):
+    """Its runs fail, so the test takes their place."""
+    if verb == "start":
+        fields = {"name": "trip", "url": f"{w.receiver.url}/run", "signingKey": "k" * 32} | fields
+    elif verb == "signal":
+        fields = {"name": "paid", "hasUndo": False} | fields
+    row = w.insert(f"process://{verb}", json.dumps({"xid": process} | fields), f"process:{process}")
+    return row.replace("process://", "process:")
+
+
+def read_signals(w, process):
+    return [signal["value"] for signal in w.cluster.call("GET", f"/process/{process}")["signals"]]
+
+
+def request_process(w, verb, process, **fields):
+    response = json.loads(w.cluster.nodes[0].request("POST", f"/api/v1/process/{verb}", {"xid": process} | fields)[1])
+    return "OK" if response["success"] else response["error"]["code"]
+
+
+def end_process(w, process, signals=0):
+    for position in range(signals):
+        w.cluster.call("POST", "/process/advance", {"xid": process, "position": position, "wait": {"name": "paid"}})
+    w.cluster.call("POST", "/process/advance", {"xid": process, "position": signals, "end": {}})
+
+
+def check_process_rows(w):
+    w.run(insert_process(w, "signal", "early", value=1), insert_process(w, "signal", "early", value=2),
+          insert_process(w, "cancel", "never"))
+    w.await_states(waiting=2, held=1)
+    w.run("begin;", insert_process(w, "start", "early"), insert_process(w, "signal", "early", value=3),
+          insert_process(w, "start", "early", input="another"), "commit;")
+    w.await_states(submitted=5, waiting=1)
+    assert read_signals(w, "early") == [1, 2, 3]
+    w.cluster.ctl("outbox", "skip", "shop", *w.list_rows(), *WHO, check=True)
+    end_process(w, "early", 3)
+    w.await_states()
+    w.run(insert_process(w, "cancel", "early"))
+    w.await_states()
+    assert w.cluster.call("GET", "/process/early")["outcome"] == "HEURISTIC"
+    w.cluster.ctl("txn", "settle", "early", "--decision", "reviewed", *WHO, check=True)
+
+    w.database.execute(insert_process(w, "start", "quick"))  # nobody notifies the leader
+    assert until(lambda: (code := request_process(w, "cancel", "quick")) != "BUSY" and code, "its row is read") == "OK"
+    assert request_process(w, "cancel", "unknown") == "TXN_NOT_FOUND"
+    w.run(insert_process(w, "start", "wrong", signingKey="short"), insert_process(w, "signal", "wrong"),
+          insert_process(w, "start", "keyed").replace("process:keyed", "process:other"))
+    w.await_states(parked=2, held=1)
+    assert request_process(w, "signal", "wrong", name="paid") == "BUSY"
+    assert any("ordering_key" in row["lastError"] for row in w.list_rows().values())
+    w.run("delete from assent_outbox;")
+
+
+def check_restored_processes(w):
+    """A start that may have run is in doubt, and each signal is there once."""
+    backup = w.cluster.folder / "processes"
+    w.run(insert_process(w, "start", "kept"), insert_process(w, "signal", "kept", value=1))
+    w.await_states(submitted=2)
+    w.cluster.ctl("snapshot", "save", str(backup), check=True)
+    w.run(insert_process(w, "signal", "kept", value=2), insert_process(w, "start", "gone"),
+          insert_process(w, "signal", "gone", value=3))
+    w.await_states(submitted=5)
+    w.cluster.nodes[0].stop()
+    original = w.cluster
+    with Cluster(w.build, backup=backup) as w.cluster:
+        w.await_states(submitted=2, waiting=2, held=1)
+        in_doubt = w.cluster.call("GET", "/transactions?outcome=IN_DOUBT")["transactions"]
+        assert {t["xid"] for t in in_doubt} == {"kept", "gone"}, in_doubt
+        for process in "kept", "gone":
+            w.cluster.ctl("txn", "settle", process, "--decision", "continue", *WHO, check=True)
+        w.await_states(submitted=5)
+        assert (read_signals(w, "kept"), read_signals(w, "gone")) == ([1, 2], [3])
+    w.cluster = original
+    w.cluster.start()
+    until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "the original has the table again")
+    w.await_states(submitted=5)
+    end_process(w, "kept", 2)
+    end_process(w, "gone", 1)
     w.await_states()
 
 
@@ -156,7 +236,8 @@ def check_move(w):
     w.cluster = source
 
 
-CHECKS = [check_reused_xid, check_quota, check_restore, check_waiting_sagas, check_move]
+CHECKS = [check_process_rows, check_restored_processes, check_reused_xid, check_quota, check_restore,
+          check_waiting_sagas, check_move]
 
 
 def main(build, kind, *names):
