@@ -175,7 +175,7 @@ def a_signal_wakes_a_process_whose_run_is_still_stopping(shop, id):
 
 @add_to(ALONE, in_stacks=False)
 def a_signal_that_races_the_timeout_of_its_process_is_used_or_undone(shop, _):
-    """It arrives just before the wait that finds the deadline passed, just after that wait, and freely."""
+    """It arrives just before the wait, just after the timeout, and at about the same time."""
     def signal_first(request):
         signal_process(shop, request.json()["xid"], "paid", "card")
         return shop.uplink.forward(request)
@@ -188,18 +188,10 @@ def a_signal_that_races_the_timeout_of_its_process_is_used_or_undone(shop, _):
         return result
 
     script = wait("paid", timeoutMs=100, catch=True)
-    before, after, waits = draw_id(), draw_id(), []
-
-    def signal_before_second_wait(request):
-        waits.append(request)
-        return signal_first(request) if len(waits) == 2 else shop.uplink.forward(request)
-
-    with (intercept_advance(shop, before, "wait", signal_before_second_wait, 2),
-          intercept_advance(shop, after, "end", signal_first)):
-        for id in before, after:
+    for member, result in ("wait", "card"), ("end", "timeout"):
+        with intercept_advance(shop, id := draw_id(), member, signal_first):
             start_process(shop, id, script)
-        check_race(before)
-        check(check_race(after), ["timeout"])
+            check(check_race(id), [result])
     for delay_s in 0.09, 0.11:
         start_process(shop, id := draw_id(), script)
         time.sleep(delay_s)
@@ -211,12 +203,12 @@ def a_signal_that_races_the_timeout_of_its_process_is_used_or_undone(shop, _):
 
 @add_to(ALONE, in_stacks=False)
 def a_signal_that_races_the_cancellation_of_its_process_is_undone(shop, _):
-    """The cancellation comes first, at the same time, just before the wait takes the signal, and just after that."""
+    """The cancellation comes first, at the same time, during the run that the signal has caused, and after that run."""
     def cancel_first(request):
         cancel_process(shop, request.json()["xid"])
         return shop.uplink.forward(request)
 
-    first, together, before, after = ids = [draw_id() for _ in range(4)]
+    first, together, during, after = ids = [draw_id() for _ in range(4)]
     for id in ids:
         start_process(shop, id, wait("paid"), sleep(ms=NEVER_MS))
     for id in ids:
@@ -225,9 +217,9 @@ def a_signal_that_races_the_cancellation_of_its_process_is_undone(shop, _):
     signal_process(shop, first, "paid", "card")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(send_command, [shop] * 2, [make_signal(together, "paid", "card"), make_cancel(together)]))
-    with intercept_advance(shop, before, "wait", cancel_first):
-        signal_process(shop, before, "paid", "card")
-        await_process_end(shop, before)
+    with intercept_advance(shop, during, "wait", cancel_first):
+        signal_process(shop, during, "paid", "card")
+        await_process_end(shop, during)
     signal_process(shop, after, "paid", "card")
     await_waiting(shop, after, 1)
     cancel_process(shop, after)

@@ -29,7 +29,7 @@ def list_points(*requests):
 
 IN_CALL = list_points("step", "work", "step again")  # each holds a connection
 UNDOING = list_points("compensate", "cancel", "cancel again", "compensate again")
-OUTSIDE_CALLS = list_points("run 0", "call 0", "wait 1", "run 1", "wait 1 again", "call 2", "end 3", "confirm") + UNDOING
+OUTSIDE_CALLS = list_points("run 0", "call 0", "wait 1", "run 2", "call 2", "end 3", "confirm") + UNDOING
 
 
 def name_request(request):
@@ -127,7 +127,7 @@ def check_process_fault(pairs, points, cause, repair):
 
 @add_to(KILLS)
 def a_service_is_killed_at_several_points_of_its_processes(shop, stock, _):
-    points = ["after run 0", "after compensate", "before end 3", "after wait 1 again", "before wait 1", "after call 0",
+    points = ["after run 0", "after compensate", "before end 3", "before run 2", "before wait 1", "after call 0",
               "after work"]
     check_process_fault([(shop, stock)], points, shop.kill, shop.revive)
 

@@ -221,6 +221,7 @@ def a_long_call_of_a_process_outlives_its_callback_and_ends_the_run(shop, id):
         with contextlib.closing(link):
             link.request(request.method, request.path, request.body, request.headers)
             is_calling.wait(PATIENCE_S)
+        return Response(504)
 
     def outlast_run():
         is_calling.set()
@@ -255,7 +256,7 @@ def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
             signal_process(shop, id, "paid", "card")
         views = [await_process(shop, id, lambda view: view.get("error"), "stops") for id in ids]
     for view, cause in zip(views, ["1"] * 4 + ["renamed"], strict=True):
-        assert (view["status"], len(view["journal"])) == ("ACTIVE", 2) and cause in str(view["error"]), view
+        assert (view["status"], len(view["journal"])) == ("ACTIVE", 3) and cause in str(view["error"]), view
     for id in ids:
         check_process(shop, id, "COMMITTED", ["done:first", "done:second", "card"], ["call:first", "call:second"])
 
