@@ -212,6 +212,35 @@ def check_reset(node, service):
     assert [path for path in service.list_paths() if path != "/slow"] == ["/book", "/book"] and len(incarnations) == 2
 
 
+def check_processes(node, service):
+    """Each one sleeps once, until a date or for a time, and then returns."""
+    ended = []
+
+    def run(call):
+        process, xid = json.loads(call.body), call.headers["Assent-Xid"]
+        position = len(process["journal"])
+        node.call("POST", "/process/advance", {
+            "xid": xid, "incarnation": call.headers["Assent-Incarnation"], "position": position,
+            **({"end": {"result": 1}} if position else {"wait": process["input"]})})
+        if position:
+            ended.append((xid, process["journal"][0]["atMs"]))
+        return 200, b'{"step":"done"}'
+
+    def start(xid, **wait):
+        node.call("POST", "/process/start", {"xid": xid, "name": "trip", "url": f"{service.url}/assent/steps/assent-process",
+                                             "signingKey": "ab" * 32, "input": wait})
+
+    service.respond = run
+    for days in 1, 5:  # the reset ends those of the first round while they sleep
+        now_ms = reset(node)
+        start("third", untilMs=now_ms + 4 * DAY_MS)
+        start("second", timeoutMs=3 * DAY_MS)
+        start("first", untilMs=now_ms + 2 * DAY_MS)
+        skip(node, days * DAY_MS)
+    assert [xid for xid, _ in ended] == ["first", "second", "third"], ended
+    assert all(is_about(at_ms, days) for days, (_, at_ms) in enumerate(ended, 2)), ended
+
+
 def check_web_pages(node, _):
     for headers in {"Origin": "http://shop.example"}, {"Sec-Fetch-Site": "cross-site"}, {"Host": "shop.example"}:
         assert node.refuse("POST", "/dev/reset", {}, headers).startswith("FORBIDDEN")
@@ -293,7 +322,7 @@ def main(*names):
             check(Path(folder))
     with DevelopmentNode(ASSENTD) as node:
         for check in select(check_deadlines, check_real_clocks, check_retries, check_timeout, check_messages, check_reset,
-                            check_web_pages):
+                            check_processes, check_web_pages):
             with Service() as service:
                 reset(node)
                 check(node, service)
