@@ -5,14 +5,18 @@
 #include <curl/curl.h>
 
 #include "common/secret_file.h"
+#include "common/system_ca.h"
 
 #define PEM_FILE_BYTES_MAX ((size_t)4 * 1024 * 1024)
 
-/* `option` is CURLOPT_CAINFO, CURLOPT_SSLCERT or CURLOPT_SSLKEY; `path` NULL sets nothing.  libcurl gets
- * the path of a file that cannot be read, and reports it when it connects. */
+/* `option` is CURLOPT_CAINFO, CURLOPT_SSLCERT or CURLOPT_SSLKEY; `path` NULL stands for the system's CAs, or
+ * for no certificate.  libcurl gets the path of a file that cannot be read, and reports it when it
+ * connects. */
 static inline void pem_set_curl_option(CURL *easy, CURLoption option, const char *path)
 {
     struct secret_file file;
+    if (path == NULL && option == CURLOPT_CAINFO)
+        curl_easy_setopt(easy, option, system_ca_find_file());
     if (path == NULL)
         return;
     if (secret_file_read(&file, path, PEM_FILE_BYTES_MAX, SECRET_FILE_REGULAR) != NULL || file.size == 0) {

@@ -1,6 +1,7 @@
 /* assentd: reads what it is told, runs one node until it is asked to stop. */
 #include <dlfcn.h>
 #include <getopt.h>
+#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/descriptors.h"
+#include "common/system_ca.h"
 #include "common/version.h"
 #include "node/base/json_room.h"
 #include "node/console/console.h"
@@ -274,9 +276,24 @@ static void disable_openssl_cleanup(void)
         (void)init(no_atexit, NULL);
 }
 
+/* The libraries of `make dist` look for these files where Debian has them.  Variables reach those that have no
+ * option for it, and precede all threads.  Those that the user has set stay. */
+static void locate_library_files(void)
+{
+    char program[PATH_MAX] = "", plugins[PATH_MAX + 32];
+    if (readlink("/proc/self/exe", program, sizeof program - 1) <= 0)
+        return;
+    snprintf(plugins, sizeof plugins, "%s/../lib/assent/mariadb", dirname(program));
+    if (access(plugins, X_OK) != 0)
+        return;
+    setenv("MARIADB_PLUGIN_DIR", plugins, 0);
+    setenv("SSL_CERT_FILE", system_ca_find_file(), 0);
+}
+
 int main(int argc, char **argv)
 {
     exhaustion_watch((struct log){.fd = STDERR_FILENO});
+    locate_library_files();
     disable_openssl_cleanup();
     if (argc > 1 && strcmp(argv[1], "recover") == 0)
         return recover(argc - 1, argv + 1);

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "client/ctl/follow.h"
+#include "common/system_ca.h"
 
 #define CHANNEL     1
 #define WINDOW      256 /* messages that wait for their confirmation */
@@ -30,7 +31,6 @@
 #define HEARTBEAT_S 30
 #define WAIT_S      10 /* for a connection, and for confirmations */
 #define PAUSE_MS    500
-#define CA_FILE     "/etc/ssl/certs/ca-certificates.crt"
 
 struct sent {
     char id[EVENT_ID_BYTES];
@@ -136,7 +136,7 @@ static void broker_close(struct broker *b)
 
 static amqp_socket_t *socket_of(struct broker *b, bool tls)
 {
-    const char *ca_file = b->options->ca_file != NULL ? b->options->ca_file : CA_FILE;
+    const char *ca_file = b->options->ca_file != NULL ? b->options->ca_file : system_ca_find_file();
     amqp_socket_t *s = tls ? amqp_ssl_socket_new(b->conn) : amqp_tcp_socket_new(b->conn);
     if (s == NULL || !tls)
         return s;

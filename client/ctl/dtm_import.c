@@ -10,6 +10,7 @@
 #include "common/codec/commands/transactions.h"
 #include "common/codec/mask.h"
 #include "common/codec/text.h"
+#include "common/system_ca.h"
 #include "common/value.h"
 
 #define API_PATH         "/api/dtmsvr"
@@ -55,6 +56,7 @@ static json_t *fetch_list(const struct import *im, const char *path, const char 
         abort();
     curl_easy_setopt(curl, CURLOPT_URL, url);
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
+    curl_easy_setopt(curl, CURLOPT_CAINFO, system_ca_find_file());
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)im->ctl->timeout_ms);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, stream);

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "common/secret_file.h"
+#include "common/system_ca.h"
 
 /* A program that links the C library's archive may leave GnuTLS out. */
 #pragma weak gnutls_check_version
@@ -110,6 +111,8 @@ static bool take_authorities(struct tls_identity *made, const struct tls_file *f
 static bool take_system(struct tls_identity *made, char *err, size_t err_size)
 {
     int n = gnutls_certificate_set_x509_system_trust(made->x509);
+    if (n <= 0)
+        n = gnutls_certificate_set_x509_trust_file(made->x509, system_ca_find_file(), GNUTLS_X509_FMT_PEM);
     if (n <= 0)
         (void)snprintf(err, err_size, "the system has no list of authorities: name a file of them");
     return n > 0;

@@ -9,6 +9,7 @@
  *
  * Its non-blocking calls would need no thread.  But up to 3.3 they wait inside when the
  * connection has TLS. */
+#include "common/system_ca.h"
 #include "node/databases/maria.h"
 
 #include <assert.h>
@@ -46,8 +47,7 @@ static void tls_set(struct mariadb *m)
         return;
     }
     bool verify = strcmp(tls, "verify") == 0;
-    const char *system = "/etc/ssl/certs/ca-certificates.crt";
-    const char *ca = m->target.ca_file[0] != 0 ? m->target.ca_file : system;
+    const char *ca = m->target.ca_file[0] != 0 ? m->target.ca_file : system_ca_find_file();
     mysql_ssl_set(m->handle, NULL, NULL, verify ? ca : NULL, NULL, NULL);
     mysql_optionsv(m->handle, MYSQL_OPT_SSL_ENFORCE, &on); /* if the server has it */
     mysql_optionsv(m->handle, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, verify ? &on : &off);

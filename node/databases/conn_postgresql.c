@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/system_ca.h"
 #include "node/databases/conn.h"
 #include "node/databases/names.h"
 #include "node/databases/postgresql_result.h"
@@ -197,7 +198,7 @@ static const char *ca_of(const struct conn_target *t)
 {
     if (t->ca_file[0] != 0)
         return t->ca_file;
-    return PQlibVersion() >= 160000 ? "system" : "/etc/ssl/certs/ca-certificates.crt";
+    return PQlibVersion() >= 160000 ? "system" : system_ca_find_file();
 }
 
 /* A cancel or a statement timeout ends the wait for a synchronous standby with a warning, and the statement

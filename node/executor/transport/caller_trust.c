@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/curl_pem.h"
+#include "common/system_ca.h"
 #include "node/base/file_stamp.h"
 
 struct trust {
@@ -26,7 +27,9 @@ struct trust *trust_new(const char *file)
     if (easy != NULL) {
         curl_easy_getinfo(easy, CURLINFO_CAINFO, &system_file);
         curl_easy_getinfo(easy, CURLINFO_CAPATH, &directory);
-        file = system_file != NULL ? system_file : "";
+        file = system_file == NULL              ? ""
+               : access(system_file, R_OK) == 0 ? system_file
+                                                : system_ca_find_file();
     }
     t->file = file != NULL ? strdup(file) : NULL;
     t->directory = strdup(directory != NULL ? directory : "");
