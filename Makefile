@@ -36,7 +36,6 @@ DTM ?=
 THAN ?=
 PARTS ?=
 IMAGE ?= assent
-VERSION = $(shell sed -n 's/.* ASSENT_VERSION "\(.*\)"/\1/p' common/version.h)
 RELEASE := build/release
 CTL := $(RELEASE)/client/ctl/assentctl
 UP = $(CTL) local up --dir $(LOCAL) $(if $(PORT),--port $(PORT)) --grpc-port 36790 --seata-port 8091 $(if $(SECURE),--secure)
@@ -359,9 +358,22 @@ package: ## build Debian packages in build/packages
 	$(call say,"building and packing in build/package")
 	@deploy/debian/build.sh build/package build/packages $(JOBS)
 
+dist: ## build the archive, the wheel, the npm packages, the jar and the image in build/dist (PARTS=archive: only some)
+	@deploy/setup.sh build guard dist
+	$(call say,"building the programs in $(RELEASE)")
+	@$(call preset,release)
+	@$(call progress,release) assentd assentctl assent-demo
+	$(call say,"packing them")
+	@IMAGE='$(IMAGE)' python3 -B deploy/dist/build.py $(RELEASE) build/dist $(PARTS)
+
 image:
-	@docker build -f deploy/Dockerfile --build-arg ASSENT_COMMIT=$$(git rev-parse HEAD 2>/dev/null) \
-	  -t $(IMAGE):$(VERSION) -t $(IMAGE):latest .
+	@$(MAKE) --no-print-directory dist PARTS=image
+
+test-dist: dist
+	@deploy/setup.sh databases roots
+	@tests/packages/base_root.sh trixie $(abspath build/distros/trixie)
+	@tests/packages/dist.py build/dist build/distros/trixie
+	@for project in tests/projects/*/run; do printf '\n== %s\n' $$project; $$project $(abspath build/dist); done
 
 test-packages: package
 	@tests/packages/root.sh build/packages build/package/root

@@ -1,3 +1,5 @@
+# First load the image of `make dist`:  docker load -i build/dist/assent-image-*.tar
+#
 # Three nodes and the demonstration:  docker compose -f deploy/compose.yaml up -d
 #                                     docker compose -f deploy/compose.yaml run --rm demo
 # With Prometheus and Grafana (on port 3000):  docker compose -f deploy/compose.yaml --profile monitoring up -d
@@ -6,7 +8,9 @@
 name: assent
 
 x-node: &node
-  image: assent
+  image: &image assent:0.7.0
+  pull_policy: never
+  read_only: true
   restart: unless-stopped
   stop_grace_period: 30s
 x-options: &options
@@ -16,7 +20,6 @@ x-options: &options
 services:
   node-1:
     <<: *node
-    build: {context: .., dockerfile: deploy/Dockerfile}  # of all
     environment: {<<: *options, ASSENT_ID: "1", ASSENT_HOST: node-1}
     volumes: ["node-1:/var/lib/assent"]
     ports: ["127.0.0.1:8080:8080", "127.0.0.1:7080:7080"]
@@ -33,7 +36,8 @@ services:
 
   # run --rm demo NAME: another one of docs/tutorial/demo.md.  The nodes call it back at its address.
   demo:
-    image: assent
+    image: *image
+    pull_policy: never
     profiles: [demo]
     healthcheck: {disable: true}
     entrypoint:

@@ -4,7 +4,7 @@
 # and stops if apt would remove a package or upgrade an installed server.  It installs nothing while
 # the compiler, CMake or, for the tests, Python is missing or too old.
 #
-# usage: setup.sh [GROUP...]    build guard databases test integration package check; default: all
+# usage: setup.sh [GROUP...]    build guard databases test integration package dist roots check; default: all
 # ASSENT_SETUP=no in the environment makes it do nothing.
 set -eu
 
@@ -55,7 +55,7 @@ check_toolchain() {
         check_version CMake 4.4 "$(cmake --version 2>/dev/null | sed -n 's/^cmake version //p')"
         ;;
     esac
-    case " $groups " in *" test "* | *" check "*)
+    case " $groups " in *" test "* | *" check "* | *" dist "*)
         check_version Python 3.15 "$(python3 --version 2>/dev/null | sed -n 's/^Python //p')"
         ;;
     esac

@@ -15,8 +15,9 @@ from processes import PATIENCE_S
 class DevelopmentNode(contextlib.AbstractContextManager["DevelopmentNode"]):
     """It is ready once constructed.  `ready` is the line that it has printed."""
 
-    def __init__(self, program: str | Path, *options: str | Path, env: dict[str, str] | None = None) -> None:
-        self.process = subprocess.Popen([program, "dev", "--json", "--until-stdin-closes", "--port", "0", *options],
+    def __init__(self, program: str | Path | list[str | Path], *options: str | Path, env: dict[str, str] | None = None) -> None:
+        command = program if isinstance(program, list) else [program]
+        self.process = subprocess.Popen([*command, "dev", "--json", "--until-stdin-closes", "--port", "0", *options],
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env)
         assert self.process.stdout
         self.ready = json.loads(self.process.stdout.readline())

@@ -52,19 +52,6 @@ enter() {
         env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive "$@"
 }
 
-# A minimal system with make and sudo, and without a policy-rc.d.
-create_base() {
-    [ ! -e "$base.complete" ] || return 0
-    say "debootstrap $distro"
-    rm -rf --one-file-system "$base"
-    # shellcheck disable=SC2016 # a field of apt
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | grep -m 1 '^http' || true)
-    debootstrap --variant=minbase --include=make,sudo "$distro" "$base" ${mirror:+"$mirror"} >"$base.log" 2>&1 ||
-        die "debootstrap failed: $base.log"
-    rm -f "$base"/var/lib/apt/lists/*_* "$base"/var/cache/apt/archives/*.deb
-    touch "$base.complete"
-}
-
 # It reaches mirrors as this machine does: same names, proxies and certificate authorities.
 create_root() {
     rm -rf --one-file-system "$root"
@@ -96,7 +83,7 @@ copy_source() {
 results='' failed=''
 for distro in ${DISTROS:-bookworm trixie}; do
     base=$work/$distro
-    create_base
+    "$here/base_root.sh" "$distro" "$base"
     for account in ${ACCOUNTS:-root user}; do
         root=$work/$distro-$account home=/home/$account
         [ "$account" != root ] || home=/root

@@ -23,6 +23,7 @@ done
 expect_line "Version: $version" "$build/client/assent.pc"
 expect_line "version: $version" "$source/deploy/helm/assent/Chart.yaml"
 expect_line "appVersion: $version" "$source/deploy/helm/assent/Chart.yaml"
+expect_line " *image: &image assent:$version" "$source/deploy/compose.yaml"
 expect_line " *image: assent:$version" "$source/deploy/kubernetes/assent.yaml"
 
 expect_commit() {

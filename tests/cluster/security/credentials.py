@@ -282,9 +282,9 @@ class Certificates(unittest.TestCase):
 
 class Image(unittest.TestCase):
     def test_the_health_check_needs_only_the_variables_of_the_node(self):
-        dockerfile = (Path(__file__).parent / "../../../deploy/Dockerfile").read_text()
-        check = next(line for line in dockerfile.splitlines() if line.startswith("HEALTHCHECK")).split(" CMD ")[1]
-        command = [os.path.abspath(f"{BUILD}/client/ctl/assentctl"), *json.loads(check.replace(":8080", f":{HTTP}"))[1:]]
+        image = (Path(__file__).parent / "../../../deploy/dist/image.json").read_text()
+        check = json.loads(image.replace(":8080", f":{HTTP}"))["Healthcheck"]["Test"]
+        command = [os.path.abspath(f"{BUILD}/client/ctl/assentctl"), *check[2:]]
         variables = {"ASSENT_TLS_CERT_FILE": "chain.pem", "ASSENT_TLS_KEY_FILE": "node.key"}
         until(lambda: subprocess.run(command, cwd=DIR, env=variables, capture_output=True).returncode == 0, "it passes")
         self.assertEqual(subprocess.run(command, cwd=DIR, env={}, capture_output=True).returncode, 3)

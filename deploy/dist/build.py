@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""Packs the programs of a build for other machines.
+
+usage: build.py BUILD OUT [PART...]
+
+PART is archive, wheel, npm, jar or image, and by default all of them.  The archive is always made, because the others
+contain it.  Earlier files in OUT are deleted.  The variable IMAGE names the image, by default assent."""
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from archive import Archive, create_archive
+from image import create_image
+from packages import create_jar, create_npm_packages, create_wheel
+
+PARTS = "archive", "wheel", "npm", "jar", "image"
+
+
+def create_part(part: str, archive: Archive, work: Path, out: Path) -> None:
+    match part:
+        case "wheel":
+            create_wheel(archive, work, out)
+        case "npm":
+            create_npm_packages(archive, work, out)
+        case "jar":
+            create_jar(archive, work, out)
+        case "image":
+            create_image(archive, work, out, os.environ.get("IMAGE", "assent"))
+
+
+def main(build: Path, out: Path, parts: list[str]) -> None:
+    for part, tool in ("archive", "patchelf"), ("archive", "pigz"), ("npm", "npm"), ("jar", "mvn"):
+        if part in ("archive", *parts) and not shutil.which(tool):
+            sys.exit(f"dist: the part {part} needs {tool}; see \"Build the files\" in docs/how-to/install.md")
+    out.mkdir(parents=True, exist_ok=True)
+    for old in out.glob("assent*"):
+        old.unlink()
+    with tempfile.TemporaryDirectory(prefix="dist-", dir=build) as work:
+        archive = create_archive(build, Path(work), out)
+        for part in parts:
+            create_part(part, archive, Path(work, part), out)
+    print(f"{out} has these files, for glibc {archive.glibc} or later:")
+    for file in sorted(out.glob("assent*")):
+        print(f"{file.stat().st_size / 1e6:7.1f} MB  {file.name}")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 3 or not set(sys.argv[3:]) <= set(PARTS):
+        sys.exit(__doc__)
+    try:
+        main(Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve(), list(dict.fromkeys(sys.argv[3:] or PARTS)))
+    except subprocess.CalledProcessError as error:
+        sys.exit(f"{error.stdout or ''}dist: {error.cmd[0]} has failed")
