@@ -15,7 +15,7 @@ import { Outbox, type SendOptions } from "./outbox.js";
 import { type Process, ProcessDeclaration, type ProcessOptions } from "./process.js";
 import { declareReceiver, type Receiver, type ReceiverOptions } from "./receiver.js";
 import { declareStep, type Step, type StepOptions } from "./step.js";
-import { checkSteps } from "./testing.js";
+import { checkSteps } from "./check.js";
 import { runWithin } from "./within.js";
 
 /** Runs the steps, the callers and the outbox of one database. */
