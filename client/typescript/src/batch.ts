@@ -9,6 +9,8 @@ export interface Member {
   body: string;
   headers: Record<string, string>;
   limitMs: number;
+  /** Restores the sender's asynchronous context, from which an instrumentation of HTTP replaces the trace headers. */
+  runAsSender: <T>(work: () => T) => T;
 }
 
 type Queued = Member & PromiseWithResolvers<Reply>;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { readContext, runInContext } from "./context.js";
-import { CALLER_NAME, type Core, NEEDS_URL } from "./core.js";
+import { CALLER_NAME, type Core, describeMissingUrl } from "./core.js";
 import { type Isolation, readText } from "./database.js";
 import { describe, EndedByWork, hasCode, OutcomeUnknown, RolledBack } from "./errors.js";
 import { Local, type RowKey, STATE, WHERE_KEY } from "./local.js";
@@ -123,7 +123,7 @@ export class Caller<Tx> {
     }
     if (!core.hasCallbacks || (!transaction.hasBegun && (await this.#isReadOnly()))) {
       if (transaction.hasBegun || (await transaction.askIfBegun()))
-        throw new TypeError(core.hasCallbacks ? "a read-only transaction cannot have steps" : NEEDS_URL);
+        throw new TypeError(core.hasCallbacks ? "a read-only transaction cannot have steps" : describeMissingUrl());
       return local.prepareCommit();
     }
     const here = await core.table.locate();
@@ -181,7 +181,9 @@ export class Caller<Tx> {
     const { cluster, hasConfirms } = this.transaction;
     const [path, body] = ["/transaction/conclude", { ...this.key, committed: true }];
     const concludeLater = (): void =>
-      void this.core.track(cluster.request("POST", path, body, { purpose: "background", timeoutMs: CONCLUSION_MS }));
+      void this.core.trackReport(
+        cluster.request("POST", path, body, { purpose: "background", timeoutMs: CONCLUSION_MS }),
+      );
     if (!hasConfirms) return concludeLater();
     await cluster.request("POST", path, body, { purpose: "transaction", waitMs: CONFIRM_WAIT_MS }).catch(concludeLater);
   }

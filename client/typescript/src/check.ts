@@ -1,31 +1,58 @@
 import { inspect, isDeepStrictEqual } from "node:util";
 
-import { runCaller } from "./caller.js";
+import { checkNotNested, runCaller } from "./caller.js";
 import type { Cluster, Fields } from "./client.js";
-import { runDetached, runInContext } from "./context.js";
+import { readContext, runDetached, runInContext } from "./context.js";
 import type { Core } from "./core.js";
 import { RolledBack } from "./errors.js";
-import type { RowKey } from "./local.js";
+import type { Local, RowKey } from "./local.js";
+import type { Message } from "./outbox.js";
 import { type Payload, runCallback } from "./step.js";
 
 const REFUSAL = new Error("checkSteps() refuses this commit");
 
 /** Stands for the cluster, and calls each callback twice. */
-class Simulation<Tx> implements Cluster {
+export class Simulation<Tx> implements Cluster {
   readonly steps: (RowKey & { step: string; payload: Payload; keepResult?: boolean })[] = [];
   readonly failures: unknown[] = [];
+  /** The transaction of `checkSteps()`, while no `transaction()` of the work runs in it. */
+  outer: Local<Tx> | undefined;
 
   constructor(
     private readonly core: Core<Tx>,
     private readonly mayCommit: boolean,
   ) {}
 
+  /** Only the pass that commits has sent anything. */
+  readonly record = (message: Message): void => {
+    if (this.mayCommit) this.core.recorder?.(message);
+  };
+
+  /** Runs a `transaction()` of the work as a part of the one that is checked. */
+  async join<T>(core: Core<Tx>, work: (tx: Tx) => Promise<T>): Promise<T> {
+    const { outer } = this;
+    if (!outer || core !== this.core || readContext().local !== outer) {
+      checkNotNested();
+      throw new Error("the work of checkSteps() has ended");
+    }
+    this.outer = undefined;
+    try {
+      return await work(outer.tx);
+    } catch (error) {
+      outer.transaction?.fail(error);
+      throw new RolledBack(error, outer.transaction?.xid);
+    } finally {
+      this.outer = outer;
+    }
+  }
+
   async #runCallbacks(op: "confirm" | "cancel"): Promise<void> {
     for (const registered of op === "confirm" ? this.steps : [...this.steps].reverse()) {
       const step = this.core.steps.get(registered.step);
       const body = registered.keepResult ? { ...registered, resultKind: "JSON" } : registered.payload;
       for (let i = 0; step && i < 2 && (op === "cancel" || step.confirm); i++) {
-        const callback = runDetached(() => runCallback(this.core, step, op, registered, structuredClone(body)));
+        const run = (): Promise<boolean> => runCallback(this.core, step, op, registered, structuredClone(body));
+        const callback = runDetached(() => runInContext({ simulation: this as Simulation<unknown> }, run));
         await callback.catch((error: unknown) => this.failures.push(error));
       }
     }
@@ -53,7 +80,8 @@ export async function checkSteps<Tx, State>(
 ): Promise<State> {
   const run = async (mayCommit: boolean): Promise<State> => {
     const simulation = new Simulation(core, mayCommit);
-    await runInContext({ simulation }, () => runCaller(core, (local) => local.lend(work), {})).catch(
+    const lend = (local: Local<Tx>): Promise<unknown> => (simulation.outer = local).lend(work);
+    await runInContext({ simulation: simulation as Simulation<unknown> }, () => runCaller(core, lend, {})).catch(
       (error: unknown) => {
         if (!(error instanceof RolledBack && error.cause === REFUSAL)) throw error;
       },

@@ -1,8 +1,9 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Batcher, encodeBatch, type Member } from "./batch.js";
-import { type Config, completeConfig, type Settings } from "./config.js";
+import { type Config, completeConfig, parseBaseUrl, type Settings, suggestFixture } from "./config.js";
 import { Once } from "./context.js";
 import { AssentError, describe, OutcomeUnknown } from "./errors.js";
 import { InDoubt, Nodes, type Reply } from "./exchange.js";
@@ -81,9 +82,9 @@ function readData<T>({ status, success, data, error }: Reply): T {
 /** Sends requests to the nodes of one cluster. */
 export class Client implements Cluster {
   readonly settings: Settings;
-  readonly #nodes: Nodes;
+  #nodes: Nodes;
   readonly #batcher = new Batcher((members) => this.#sendBatch(members));
-  readonly #identity = new Once<string>();
+  #identity = new Once<string>();
   #generation: string | undefined;
   #turn = 0; // counts the changes of the node
   #isClosing = false;
@@ -94,11 +95,27 @@ export class Client implements Cluster {
     this.#nodes = new Nodes(this.settings);
   }
 
+  /** @internal Turns to the node of a test, which has no TLS, token or namespace. */
+  replaceCluster({ endpoints, url, keys }: Pick<Settings, "endpoints" | "url" | "keys">): void {
+    const parse = (one: string): string =>
+      parseBaseUrl(one.includes("://") ? one : `http://${one}`, "ASSENT_TEST_ENDPOINTS");
+    const plain = { tls: undefined, token: "", namespace: "", clusterIdentity: "" };
+    Object.assign(this.settings, { ...plain, endpoints: endpoints.map(parse), url, keys });
+    this.#nodes.close();
+    [this.#nodes, this.#identity, this.#generation] = [new Nodes(this.settings), new Once(), undefined];
+  }
+
+  #checkEndpoints(): void {
+    if (this.settings.endpoints.length === 0)
+      throw new TypeError(`no node is given: set ASSENT_ENDPOINTS${suggestFixture()}`);
+  }
+
   /** The identity on which the endpoints agree. */
   readIdentity(): Promise<string> {
     return this.#identity.get(async () => {
       const { clusterIdentity, endpoints } = this.settings;
       if (clusterIdentity) return clusterIdentity;
+      this.#checkEndpoints();
       const found = new Set<string>();
       const limitMs = this.#nodes.isDown ? OUTAGE_ATTEMPT_MS : TIMEOUT_MS / 3;
       const questions = endpoints.map(async (_, node) => {
@@ -111,7 +128,8 @@ export class Client implements Cluster {
       await Promise.race([Promise.allSettled(questions), sleep(IDENTITY_MS, undefined, { ref: false })]);
       const [identity, other] = found;
       if (other) throw new AssentError("FOREIGN", `the endpoints belong to the clusters ${identity} and ${other}`);
-      if (!identity) throw new AssentError("UNREACHABLE", `no node responds at ${endpoints.join(", ")}`, false);
+      if (!identity)
+        throw new AssentError("UNREACHABLE", `no node responds at ${endpoints.join(", ")}${suggestFixture()}`, false);
       return identity;
     });
   }
@@ -139,7 +157,10 @@ export class Client implements Cluster {
 
   async #sendBatch(members: Member[]): Promise<Reply[]> {
     const [first, second] = members as [Member, Member?];
-    if (!second) return [await this.#attempt("POST", first.path, first.headers, first.body, first.limitMs)];
+    if (!second)
+      return [
+        await first.runAsSender(() => this.#attempt("POST", first.path, first.headers, first.body, first.limitMs)),
+      ];
     const limitMs = Math.max(...members.map((member) => member.limitMs));
     const reply = await this.#attempt("POST", "/batch", {}, encodeBatch(members), limitMs);
     // A refusal of the batch says nothing about a member, which is then repeated alone.
@@ -155,7 +176,7 @@ export class Client implements Cluster {
    */
   async request<T = Fields>(method: string, path: string, body?: object, options: OwnOptions = {}): Promise<T> {
     const { endpoints, injectTrace } = this.settings;
-    if (endpoints.length === 0) throw new TypeError("no node is given: set ASSENT_ENDPOINTS");
+    this.#checkEndpoints();
     const { waitMs = 0, timeoutMs = TIMEOUT_MS, purpose } = options;
     const deadline = Math.min(performance.now() + timeoutMs + waitMs, options.deadline ?? Infinity);
     const target = waitMs ? `${path}?waitMs=${waitMs}` : path;
@@ -173,7 +194,10 @@ export class Client implements Cluster {
       let status = 0;
       try {
         const reply = await (mayShare && attempts === 1 && !isHurried
-          ? this.#batcher.add({ path, body: encoded ?? "", headers, limitMs }, purpose !== "background")
+          ? this.#batcher.add(
+              { path, body: encoded ?? "", headers, limitMs, runAsSender: AsyncLocalStorage.snapshot() },
+              purpose !== "background",
+            )
           : this.#attempt(method, target, headers, encoded, limitMs));
         status = reply.status;
         return readData<T>(reply);

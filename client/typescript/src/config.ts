@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import type { SecureContextOptions } from "node:tls";
 
-import { injectReceivedTrace } from "./context.js";
+import { injectTrace } from "./trace.js";
 
 const MIN_KEY_LENGTH = 32;
 
@@ -25,13 +25,20 @@ export interface Config {
   tls?: SecureContextOptions;
   /** The name under which the database is registered. Only the outbox needs it. */
   resource?: string;
-  /** Sets `traceparent` and `tracestate`. By default they are those of the request that is being served. */
+  /** Sets `traceparent` and `tracestate`. By default they are those of OpenTelemetry's span, or else of the request. */
   injectTrace?: (headers: Record<string, string>) => void;
   /** Gets the failures of callbacks and of work in the background. By default it is `console.error`. */
   log?: (message: string, error?: unknown) => void;
 }
 
 export type Settings = Required<Omit<Config, "tls">> & { tls: SecureContextOptions | undefined };
+
+/** Returns the end of an error's message about a missing node or setting. */
+export function suggestFixture(): string {
+  const { NODE_TEST_CONTEXT, VITEST, NODE_ENV } = process.env;
+  const isTest = NODE_TEST_CONTEXT || VITEST || NODE_ENV === "test" || process.execArgv.includes("--test");
+  return isTest ? "; in a test, import assent/testing before the service, and call useAssent()" : "";
+}
 
 function readVariable(name: string): string {
   return process.env[name]?.trim() ?? "";
@@ -78,7 +85,7 @@ export function completeConfig(config: Config): Settings {
     clusterIdentity: config.clusterIdentity ?? readVariable("ASSENT_CLUSTER_IDENTITY"),
     application: config.application ?? (readVariable("ASSENT_APPLICATION") || readVariable("OTEL_SERVICE_NAME")),
     resource: config.resource ?? "",
-    injectTrace: config.injectTrace ?? injectReceivedTrace,
+    injectTrace: config.injectTrace ?? injectTrace,
     log: config.log ?? console.error,
   };
   const hidden = { enumerable: false }; // so that printing the settings shows no secret

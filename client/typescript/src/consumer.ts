@@ -9,6 +9,7 @@ import { type Outcome, readEnvelope, runAction, runCall, type StepHandlers } fro
 import { describeFinish, Local, STATE } from "./local.js";
 import { isName } from "./outbox.js";
 import { readHeader, readId } from "./signature.js";
+import { continueTrace } from "./trace.js";
 
 /** The headers of a broker's message, whose values may be texts or Buffers. */
 export type MessageHeaders = Record<string, unknown> | undefined;
@@ -49,7 +50,7 @@ export async function consumeMessage<Tx>(
     await local.lend(work);
     await local.prove(describeFinish(key, STATE.done));
   };
-  await runCaller(core, consume, options).catch((error: unknown) => {
+  await continueTrace(headers, () => runCaller(core, consume, options)).catch((error: unknown) => {
     throw error instanceof RolledBack ? error.cause : error;
   });
 }
@@ -93,7 +94,7 @@ export async function handleStep<Tx, A, R>(
     runCall(local, key, headers, handlers, readEnvelope(headers, Buffer.from(body)));
   const outcome = await core.table
     .locate()
-    .then(() => Local.run(core.database, run))
+    .then(() => continueTrace(headers, () => Local.run(core.database, run)))
     .catch(async (failure: unknown) => {
       if (await isAwaited(core, step)) throw failure;
       core.client.settings.log(

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { IncomingHttpHeaders } from "node:http";
 
-import type { Cluster } from "./client.js";
+import type { Simulation } from "./check.js";
 import type { Database } from "./database.js";
 import type { Local } from "./local.js";
 import type { Transaction } from "./transaction.js";
@@ -21,12 +21,12 @@ export interface Context {
   local?: Local<unknown> | undefined;
   /** The application's own transaction, within `withOutbox()`. */
   batch?: OwnTransaction | undefined;
-  /** The headers of the request that is being served. */
+  /** The headers of the request or message that is being handled. */
   received?: IncomingHttpHeaders;
   /** The application has named this context, so it cannot be that of another request. */
   isExplicit?: boolean;
   /** Replaces the cluster in `checkSteps()`. */
-  simulation?: Cluster;
+  simulation?: Simulation<unknown>;
 }
 
 const storage = new AsyncLocalStorage<Context>();
@@ -49,13 +49,6 @@ export function runInContext<T>(changes: Context, work: () => T): T {
 export function findOpenTransaction(): OwnTransaction | undefined {
   const { local, batch } = readContext();
   return [batch, local].find((one) => one?.isOpen);
-}
-
-export function injectReceivedTrace(headers: Record<string, string>): void {
-  for (const name of ["traceparent", "tracestate"]) {
-    const value = readContext().received?.[name];
-    if (typeof value === "string") headers[name] = value;
-  }
 }
 
 /** The id of the current transaction. The cluster knows it once a step has run. */

@@ -1,7 +1,8 @@
 import { Client, type Cluster } from "./client.js";
-import type { Config } from "./config.js";
+import { type Config, suggestFixture } from "./config.js";
 import { readContext } from "./context.js";
 import type { Database } from "./database.js";
+import type { Message, OutboxTable } from "./outbox.js";
 import type { ProcessDeclaration } from "./process.js";
 import type { Receiver } from "./receiver.js";
 import { deriveKey } from "./signature.js";
@@ -12,7 +13,19 @@ export const CALLBACK_PATH = "/assent/steps/";
 export const CALLER_NAME = "assent-caller";
 export const PROBE_NAME = "assent-probe";
 export const PROCESS_NAME = "assent-process";
-export const NEEDS_URL = "set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY";
+
+/** By their services. */
+export const cores = new WeakMap<object, Core<unknown>>();
+
+export function findCore(service: object): Core<unknown> {
+  const core = cores.get(service);
+  if (!core) throw new TypeError("this is no Service of this copy of the library");
+  return core;
+}
+
+export function describeMissingUrl(): string {
+  return `set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY${suggestFixture()}`;
+}
 
 /** Whether the text may be the name of a step, a process, a call or a signal. */
 export function isDeclarable(name: string): boolean {
@@ -22,7 +35,13 @@ export function isDeclarable(name: string): boolean {
 /** What the parts of one service share. */
 export class Core<Tx> {
   readonly client: Client;
-  readonly table: GuardTable;
+  table: GuardTable;
+  /** No sender waits for another to find it, because that one may need the connection of the first. */
+  outboxTable: OutboxTable | undefined;
+  /** Replaces the outbox in `recordOutbox()`. */
+  recorder: ((message: Message) => void) | undefined;
+  /** The conclusions and notifications that are being sent in the background. */
+  readonly reports = new Set<Promise<unknown>>();
   /** By their present and former names. */
   readonly steps = new Map<string, Declaration<Tx>>();
   readonly processes = new Map<string, ProcessDeclaration<Tx>>();
@@ -46,6 +65,16 @@ export class Core<Tx> {
     this.table = new GuardTable(database, this.client);
   }
 
+  forgetTables(): void {
+    this.table = new GuardTable(this.database, this.client);
+    this.outboxTable = this.#preparation = undefined;
+  }
+
+  /** Returns what takes the messages in a test without a cluster. */
+  chooseRecorder(): ((message: Message) => void) | undefined {
+    return readContext().simulation?.record ?? this.recorder;
+  }
+
   chooseCluster(): Cluster {
     return readContext().simulation ?? this.client;
   }
@@ -67,7 +96,7 @@ export class Core<Tx> {
   /** Returns what the callbacks of a step will check. */
   async prepareCallbacks(): Promise<Location> {
     if (readContext().simulation) return this.table.locate();
-    if (!this.hasCallbacks) throw new TypeError(NEEDS_URL);
+    if (!this.hasCallbacks) throw new TypeError(describeMissingUrl());
     const here = await this.table.locate();
     await this.table.recordCluster();
     return here;
@@ -84,6 +113,13 @@ export class Core<Tx> {
     this.#running.add(work);
     work.then(forget, forget);
     return work;
+  }
+
+  trackReport<T>(report: Promise<T>): Promise<T> {
+    const forget = (): void => void this.reports.delete(report);
+    this.reports.add(report);
+    report.then(forget, forget);
+    return this.track(report);
   }
 
   async close(): Promise<void> {

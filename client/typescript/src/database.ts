@@ -30,6 +30,14 @@ export interface Connection<Tx> {
   commitAfter?: (statement: string, values: unknown[]) => Promise<void>;
 }
 
+/** What a node needs to connect to the database. */
+export interface Login {
+  address: string;
+  database: string | undefined;
+  user: string | undefined;
+  password: string | undefined;
+}
+
 /** Adapts a driver or an ORM. `assent/pg` and the other entry points provide one. */
 export interface Database<Tx> {
   dialect: Dialect;
@@ -37,6 +45,21 @@ export interface Database<Tx> {
   begin(pool: PoolName, isolation?: Isolation): Promise<Connection<Tx>>;
   /** For a nested transaction, or one of the application. It has a `watch` if the library has begun the outermost. */
   resolve?(tx: Tx): Promise<{ query: Query; watch?: Watch | undefined }>;
+  /** Lets the fixture of a test register the database. */
+  readLogin?: (() => Promise<Login>) | undefined;
+}
+
+export function formatAddress(host: string, port: number): string {
+  if (host.startsWith("/")) return host;
+  return host.includes(":") && !host.startsWith("[") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Reads the login of a connected client of pg, or of a connection of mysql2. */
+export function describeLogin(connection: object): Login {
+  type Fields = Omit<Login, "address"> & { host: string; port: number; socketPath?: string; config?: Fields };
+  const { host, port, socketPath, database, user, password } = (connection as Fields).config ?? (connection as Fields);
+  const address = socketPath ?? formatAddress(host, port);
+  return { address, database, user, password: typeof password === "string" ? password : undefined };
 }
 
 export function checkPools(callers: object, steps: object): void {
@@ -48,6 +71,7 @@ export function checkPools(callers: object, steps: object): void {
 export function wrapDatabase<Tx, Wrapped>(database: Database<Tx>, wrap: (tx: Tx) => Wrapped): Database<Wrapped> {
   return {
     dialect: database.dialect,
+    readLogin: database.readLogin,
     async begin(pool, isolation): Promise<Connection<Wrapped>> {
       const connection = await database.begin(pool, isolation);
       try {

@@ -1,4 +1,4 @@
-import { parseBaseUrl } from "./config.js";
+import { parseBaseUrl, suggestFixture } from "./config.js";
 import { readContext } from "./context.js";
 import { signRequest } from "./signature.js";
 import type { Transaction } from "./transaction.js";
@@ -23,7 +23,8 @@ function buildHeaders(transaction: Transaction, id: string, key: string, request
 
 export function createFetch(keys: string[], services: string[], send: typeof fetch): typeof fetch {
   const [key] = keys;
-  if (!key) throw new TypeError("set ASSENT_PROPAGATION_KEY, which signs the requests to other services");
+  if (!key)
+    throw new TypeError(`set ASSENT_PROPAGATION_KEY, which signs the requests to other services${suggestFixture()}`);
   const bases = services.map((service) => `${parseBaseUrl(service, "the URL of a service")}/`);
   return async (input, init) => {
     const { transaction, isExplicit } = readContext();

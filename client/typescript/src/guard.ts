@@ -49,7 +49,7 @@ export async function runAction<Tx>(
   } catch (error) {
     if (!(error instanceof Refused && recordsRefusal)) throw error;
     await local.query("rollback to savepoint assent_guard");
-    local.beforeCommit = [];
+    [local.beforeCommit, local.afterCommit] = [[], []];
     await local.set(key, STATE.refused, token); // the row keeps a delayed copy from succeeding
     return { outcome: "failure", error: error.message.slice(0, 250) };
   }

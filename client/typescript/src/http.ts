@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Core } from "./core.js";
 import { readHeader, readId } from "./signature.js";
+import { continueTrace } from "./trace.js";
 
 const MAX_BODY_BYTES = 8 << 20;
 
@@ -46,7 +47,8 @@ export async function serveCall<Tx>(
   response: ServerResponse,
   handle: (body: Buffer) => Promise<Answer>,
 ): Promise<void> {
-  const answer = await core.track(readBody(request).then(handle)).catch((error: unknown): Answer => {
+  const handling = readBody(request).then((body) => continueTrace(request.headers, () => handle(body)));
+  const answer = await core.track(handling).catch((error: unknown): Answer => {
     const [op, xid] = [readHeader(request.headers, "op"), readId(request.headers, "xid")];
     core.client.settings.log(
       `assent: the ${JSON.stringify(op)} of ${what} has failed for ${JSON.stringify(xid)}`,

@@ -4,7 +4,15 @@ export { type Acknowledgement, Client, type Plan, type RequestOptions, type Stat
 export type { Config } from "./config.js";
 export type { ConsumeOptions, MessageHeaders } from "./consumer.js";
 export { getStepId, getXid } from "./context.js";
-export { type Connection, type Database, type Dialect, type Isolation, type Rows, wrapDatabase } from "./database.js";
+export {
+  type Connection,
+  type Database,
+  type Dialect,
+  type Isolation,
+  type Login,
+  type Rows,
+  wrapDatabase,
+} from "./database.js";
 export { AssentError, CallFailed, OutcomeUnknown, Refused, RolledBack, WaitTimedOut } from "./errors.js";
 export type { StepHandlers } from "./guard.js";
 export type { JournalEntry, Recorded } from "./journal.js";

@@ -5,8 +5,8 @@ import { copyJson } from "./step.js";
 import { shortenFailure } from "./transaction.js";
 
 const MAX_VALUE_BYTES = 64 * 1024;
-/** `copyJson()` measures a value within this. */
-const WRAPPER = '{"value":}';
+/** `JSON.stringify()` escapes only those surrogates that lack their other half. */
+const LONE_SURROGATE = /(?<!\\)(?:\\\\)*\\ud[89a-f]/;
 
 /** A position of a process. A sleep has an empty name. */
 export interface JournalEntry {
@@ -28,7 +28,12 @@ export type Recorded<T> = T extends void ? null : T;
 
 /** Returns an input, a result or a signal's value as a replay will get it. */
 export function copyValue<T>(value: T, what: string): Recorded<T> {
-  return copyJson(value ?? null, what, MAX_VALUE_BYTES + WRAPPER.length) as Recorded<T>;
+  const copy = copyJson(value ?? null, what);
+  const text = JSON.stringify(copy);
+  if (Buffer.byteLength(text) > MAX_VALUE_BYTES)
+    throw new RangeError(`${what} has more than ${MAX_VALUE_BYTES} bytes as JSON`);
+  if (LONE_SURROGATE.test(text)) throw new TypeError(`${what} has a text with half of a surrogate pair`);
+  return copy as Recorded<T>;
 }
 
 export function describeFailure(error: unknown): string {

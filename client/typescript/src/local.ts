@@ -65,7 +65,7 @@ export class Local<Tx> {
   proof?: Proof;
   /** What the outbox does around the commit. */
   beforeCommit: (() => Promise<unknown>)[] = [];
-  afterCommit?: () => void;
+  afterCommit: (() => void)[] = [];
   isOpen = true;
   readonly isPostgresql: boolean;
   readonly watch: Watch;
@@ -185,7 +185,7 @@ export class Local<Tx> {
     } else {
       await connection.end("commit");
     }
-    this.afterCommit?.();
+    for (const hook of this.afterCommit) hook();
   }
 
   /** Does nothing after a commit, and never throws. */

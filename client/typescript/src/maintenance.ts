@@ -27,11 +27,11 @@ export async function probeUrl<Tx>(core: Core<Tx>, signal: AbortSignal): Promise
     const wake = new AbortController();
     core.wakeProbe = (): void => wake.abort();
     if (!signal.aborted) await pause(delayMs, wake.signal);
-    if (signal.aborted) return;
+    if (signal.aborted || url !== core.client.settings.url) return; // a test's fixture replaces the URL
     const probe = await core.client
       .request<{ service: string; error: string }>("POST", "/service/probe", { url }, { purpose: "probe" })
       .catch(() => undefined);
-    core.isReachable = probe?.service === nameService(core);
+    core.isReachable ||= probe?.service === nameService(core);
     if (core.isReachable) return;
     if (probe && performance.now() >= reportAt) {
       const problem = probe.error || "another service responds there";
@@ -43,6 +43,7 @@ export async function probeUrl<Tx>(core: Core<Tx>, signal: AbortSignal): Promise
 
 export async function pruneRegularly<Tx>(core: Core<Tx>, signal: AbortSignal): Promise<void> {
   for (let delayMs = FIRST_DELAY_MS; await pause(delayMs, signal); delayMs = PRUNE_PAUSE_MS) {
+    if (core.client.settings.endpoints.length === 0) continue; // a test's node has ended
     await core.table.prune(signal).catch((error: unknown) => {
       if (!hasCode(error, "CONFLICT")) core.client.settings.log("assent: old guard rows were not deleted", error);
     });

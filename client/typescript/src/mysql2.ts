@@ -1,6 +1,14 @@
 import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket, TypeCast } from "mysql2/promise";
 
-import { checkPools, type Connection, type Database, type Isolation, type Rows } from "./database.js";
+import {
+  checkPools,
+  type Connection,
+  type Database,
+  describeLogin,
+  type Isolation,
+  type Login,
+  type Rows,
+} from "./database.js";
 import { overrideMembers, Watch } from "./watch.js";
 
 const WATCH = Symbol("watch");
@@ -80,6 +88,11 @@ export function adaptMysql2(callers: Pool, steps: Pool): Database<PoolConnection
   return {
     dialect: "mysql",
     begin: (pool, isolation) => beginTransaction(pool === "steps" ? steps : callers, isolation),
+    async readLogin(): Promise<Login> {
+      const connection = await steps.getConnection();
+      connection.release();
+      return describeLogin(connection);
+    },
     resolve: (tx) =>
       Promise.resolve({
         query: (statement, values) => runQuery(tx, statement, values),

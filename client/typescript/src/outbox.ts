@@ -32,13 +32,13 @@ export interface SendOptions {
   independent?: boolean;
 }
 
-interface Table {
+export interface OutboxTable {
   table: string;
   xidPrefix: string;
   location?: string;
 }
 
-interface Message {
+export interface Message {
   url: string;
   key: string | undefined;
   text: string | null;
@@ -66,8 +66,6 @@ export function isName(text: string): boolean {
 }
 
 export class Outbox<Tx> {
-  /** No sender waits for another to find it, because that one may need the connection of the first. */
-  #table: Table | undefined;
   #isNotifying = false;
 
   /** The application's transactions that are within `runBatch()`. */
@@ -79,7 +77,7 @@ export class Outbox<Tx> {
     return this.core.database.dialect === "postgresql";
   }
 
-  #post(verb: string): Promise<Table> {
+  #post(verb: string): Promise<OutboxTable> {
     const path = `/resource/${encodeURIComponent(this.core.client.settings.resource)}/outbox/${verb}`;
     return this.core.client.request("POST", path, {}, { timeoutMs: CREATE_TIMEOUT_MS });
   }
@@ -88,7 +86,7 @@ export class Outbox<Tx> {
    * The database's own record lets the application start while the cluster is down, and reveals a wrong database. It is
    * read on the sender's connection, because a second one may never come.
    */
-  async #findTable(query: Query): Promise<Table> {
+  async #findTable(query: Query): Promise<OutboxTable> {
     const { resource, namespace } = this.core.client.settings;
     if (!resource) throw new TypeError("the outbox needs the setting resource, the registered name of the database");
     const created = await this.#post("create").catch((error: unknown) => {
@@ -108,7 +106,9 @@ export class Outbox<Tx> {
   }
 
   /** For a commit that is probably about to happen. */
-  #notifyLeaderSoon(): void {
+  #announceSoon(messages: Message[]): void {
+    const record = this.core.chooseRecorder();
+    if (record) return messages.forEach((message) => record(message));
     setTimeout(() => this.core.stop.signal.aborted || this.#notifyLeader(), COMMIT_DELAY_MS).unref();
   }
 
@@ -122,7 +122,7 @@ export class Outbox<Tx> {
         this.core.client.settings.log("assent: the messages of the outbox may not be delivered", error),
       );
     void this.core
-      .track(notification)
+      .trackReport(notification)
       .then(() => sleep(NOTIFY_PAUSE_MS, undefined, { ref: false }))
       .then(() => (this.#isNotifying = false));
   }
@@ -142,7 +142,7 @@ export class Outbox<Tx> {
   async send(tx: Tx, url: string, buildPayload: () => unknown, options: SendOptions): Promise<string | undefined> {
     let message: Message;
     try {
-      message = this.#encode(url, buildPayload(), options);
+      message = this.encode(url, buildPayload(), options);
     } catch (error) {
       const { watch } = findLocal(tx) ?? {};
       if (watch) watch.refusal ??= error as Error; // nobody may be waiting for this send
@@ -163,7 +163,7 @@ export class Outbox<Tx> {
     return sending;
   }
 
-  #encode(url: string, payload: unknown, { key, delayMs, headers }: SendOptions): Message {
+  encode(url: string, payload: unknown, { key, delayMs, headers }: SendOptions): Message {
     if (key !== undefined && !isName(key))
       throw new RangeError("the key of a message needs 1 to 128 bytes without control characters");
     const bytes = payload instanceof Uint8Array ? Buffer.from(payload) : null;
@@ -181,8 +181,9 @@ export class Outbox<Tx> {
 
   /** Returns the row's xid. */
   async #insert(query: Query, message: Message, parent: Parent = [null, null]): Promise<string> {
+    if (this.core.chooseRecorder()) return drawId("recorded-");
     const { url, key, bytes, headers, delayMs } = message;
-    const { table, xidPrefix } = (this.#table ??= await this.#findTable(query));
+    const { table, xidPrefix } = (this.core.outboxTable ??= await this.#findTable(query));
     const [xid, { keys }] = [drawId(xidPrefix, 12), this.core.client.settings];
     const text =
       url === "saga:" ? JSON.stringify(signPlan(keys, xid, JSON.parse(message.text ?? "") as Plan)) : message.text;
@@ -191,7 +192,7 @@ export class Outbox<Tx> {
     const insert = `insert into ${table} (xid, url, ordering_key, payload, payload_bytes, headers, options, parent, parent_branch)
       values (?, ?, ?, ?, ?, ?, ?, ?, ?)`;
     await query(insert, [xid, url, key ?? null, text, bytes, headers, options, ...parent]).catch((error: unknown) => {
-      this.#table = undefined; // it may have been dropped
+      this.core.outboxTable = undefined; // it may have been dropped
       throw error;
     });
     return xid;
@@ -199,8 +200,8 @@ export class Outbox<Tx> {
 
   /** Returns what gives a row its position just before the commit. PostgreSQL has a deferred trigger for that. */
   #planPosition(query: Query, { key }: Message, xid: string): (() => Promise<unknown>)[] {
-    if (key === undefined || this.#isPostgresql) return [];
-    const statement = `insert into ${this.#table?.table} (xid, url) values (?, 'void:')
+    if (key === undefined || this.#isPostgresql || this.core.chooseRecorder()) return [];
+    const statement = `insert into ${this.core.outboxTable?.table} (xid, url) values (?, 'void:')
       on duplicate key update position = values(position)`;
     return [(): Promise<unknown> => query(statement, [xid])];
   }
@@ -228,7 +229,8 @@ export class Outbox<Tx> {
       }
       const xid = await this.#insert(query, message, parent);
       local.beforeCommit.push(...this.#planPosition(query, message, xid));
-      local.afterCommit = (): void => this.#notifyLeader();
+      const record = this.core.chooseRecorder();
+      local.afterCommit.push(() => (record ? record(message) : this.#notifyLeader()));
       return xid;
     });
   }
@@ -241,7 +243,7 @@ export class Outbox<Tx> {
       );
     await checkOpen(query);
     const xid = await this.#insert(query, message);
-    this.#notifyLeaderSoon();
+    this.#announceSoon([message]);
     return xid;
   }
 
@@ -252,10 +254,12 @@ export class Outbox<Tx> {
     if (findLocal(watch)) return work();
     await checkOpen(query);
     const positions: (() => Promise<unknown>)[] = [];
+    const messages: Message[] = [];
     let last = Promise.resolve("");
     const add = (message: Message): Promise<string> =>
       (last = last.then(async () => {
         const xid = await this.#insert(query, message);
+        messages.push(message);
         positions.push(...this.#planPosition(query, message, xid));
         return xid;
       }));
@@ -263,7 +267,7 @@ export class Outbox<Tx> {
     const batch = { tx, database: this.core.database, isOpen: true };
     try {
       const result = await runInContext({ batch }, work);
-      if (await last) this.#notifyLeaderSoon();
+      if (await last) this.#announceSoon(messages);
       for (const takePosition of positions) await takePosition();
       return result;
     } finally {

@@ -2,7 +2,16 @@ import { AsyncResource } from "node:async_hooks";
 
 import type { Client, ClientBase, CustomTypesConfig, Pool, PoolClient, QueryResult } from "pg";
 
-import { checkPools, type Connection, type Database, type Isolation, numberValues, type Rows } from "./database.js";
+import {
+  checkPools,
+  type Connection,
+  type Database,
+  describeLogin,
+  type Isolation,
+  type Login,
+  numberValues,
+  type Rows,
+} from "./database.js";
 import { overrideMembers, Watch } from "./watch.js";
 
 /** The application's parsers do not apply to the library's statements. */
@@ -104,6 +113,11 @@ export function adaptPg(callers: Pool, steps: Pool): Database<PoolClient> {
   return {
     dialect: "postgresql",
     begin: (pool, isolation) => beginTransaction(pool === "steps" ? steps : callers, pool === "steps", isolation),
+    async readLogin(): Promise<Login> {
+      const client = await steps.connect();
+      client.release();
+      return describeLogin(client);
+    },
     resolve: (tx) =>
       Promise.resolve({
         query: (statement, values) => runQuery(tx, numberValues("postgresql", statement), values),

@@ -1,6 +1,6 @@
 // The declaration of a process, and what starts, signals, cancels and reads one.
 import type { Fields } from "./client.js";
-import { type Core, isDeclarable, NEEDS_URL, PROCESS_NAME } from "./core.js";
+import { type Core, describeMissingUrl, isDeclarable, PROCESS_NAME } from "./core.js";
 import { copyValue, describeFailure, Journal, type JournalEntry, type Recorded } from "./journal.js";
 import type { RowKey } from "./local.js";
 import { isName, type Outbox } from "./outbox.js";
@@ -118,8 +118,11 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
       return { xid: id, ...describeBody() };
     };
     const within = tx ?? this.outbox.findPresentTransaction();
-    if (within === undefined) return this.core.track(this.core.client.request("POST", `/process/${verb}`, buildBody()));
-    await this.outbox.send(within, `process:${verb}`, buildBody, { key: `process:${id}`, independent: true });
+    const [url, options] = [`process:${verb}`, { key: `process:${id}`, independent: true }];
+    const record = this.core.chooseRecorder();
+    if (within !== undefined) await this.outbox.send(within, url, buildBody, options);
+    else if (record) record(this.outbox.encode(url, buildBody(), options));
+    else return this.core.track(this.core.client.request("POST", `/process/${verb}`, buildBody()));
     return undefined;
   }
 
@@ -130,7 +133,7 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
   ): Promise<boolean | undefined> {
     const { core, name } = this;
     const response = await this.#submit("start", id, options.tx, () => {
-      if (!core.hasCallbacks) throw new TypeError(NEEDS_URL);
+      if (!core.hasCallbacks && !core.chooseRecorder()) throw new TypeError(describeMissingUrl());
       checkText(options.businessKey, "a business key");
       return {
         name,

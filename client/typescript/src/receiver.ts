@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 
+import { suggestFixture } from "./config.js";
 import type { Core } from "./core.js";
 import { Refused } from "./errors.js";
 import { LostRow, readEnvelope, runCall, type StepHandlers } from "./guard.js";
@@ -26,7 +27,9 @@ export function declareReceiver<Tx>(core: Core<Tx>, path: string, receiver: Rece
   if (!/^\/[^?#\s]*$/.test(path) || core.receivers.has(path))
     throw new TypeError(`the path ${path} of a receiver is taken, lacks its first slash, or has a query`);
   if (core.client.settings.keys.length === 0 && !receiver.secrets?.length && !receiver.acceptsUnsigned)
-    throw new TypeError("a receiver verifies signatures: set ASSENT_PROPAGATION_KEY, or give it secrets");
+    throw new TypeError(
+      `a receiver verifies signatures: set ASSENT_PROPAGATION_KEY, or give it secrets${suggestFixture()}`,
+    );
   if (receiver.secrets?.some((secret) => !secret || Buffer.byteLength(secret) < 16))
     throw new TypeError("each secret of a receiver needs 16 bytes");
   core.receivers.set(path, receiver);

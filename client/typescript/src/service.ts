@@ -1,11 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { checkNotNested, runCaller, type TransactionOptions } from "./caller.js";
+import { checkSteps, type Simulation } from "./check.js";
 import type { Client, Fields, Plan } from "./client.js";
 import type { Config } from "./config.js";
 import { consumeMessage, type ConsumeOptions, handleStep, type MessageHeaders } from "./consumer.js";
-import { runDetached } from "./context.js";
-import { Core } from "./core.js";
+import { readContext, runDetached } from "./context.js";
+import { Core, cores } from "./core.js";
 import type { Database } from "./database.js";
 import { createFetch } from "./fetch.js";
 import type { StepHandlers } from "./guard.js";
@@ -15,7 +16,6 @@ import { Outbox, type SendOptions } from "./outbox.js";
 import { type Process, ProcessDeclaration, type ProcessOptions } from "./process.js";
 import { declareReceiver, type Receiver, type ReceiverOptions } from "./receiver.js";
 import { declareStep, type Step, type StepOptions } from "./step.js";
-import { checkSteps } from "./check.js";
 import { runWithin } from "./within.js";
 
 /** Runs the steps, the callers and the outbox of one database. */
@@ -27,6 +27,7 @@ export class Service<Tx> {
   /** Checks the settings, and starts the work in the background. Neither the cluster nor the database need be up. */
   constructor(database: Database<Tx>, config: Config = {}) {
     const core = (this.#core = new Core(database, config));
+    cores.set(this, core as Core<unknown>);
     this.client = core.client;
     this.#outbox = new Outbox(core);
     if (core.client.settings.endpoints.length > 0) {
@@ -86,6 +87,8 @@ export class Service<Tx> {
    */
   transaction<T>(work: (tx: Tx) => Promise<T>, options: TransactionOptions = {}): Promise<T> {
     return this.#admit(() => {
+      const simulation = readContext().simulation as Simulation<Tx> | undefined;
+      if (simulation) return simulation.join(this.#core, work);
       checkNotNested();
       return runCaller(this.#core, (local) => local.lend(work), options);
     });
@@ -167,7 +170,8 @@ export class Service<Tx> {
   /**
    * Tests steps with the database, but without a cluster. It runs `work` as a transaction whose commit fails, and throws
    * unless the compensations restore what `observe` reads. It then commits `work`, and returns the state after the
-   * confirms. The work must call a step, and no other service.
+   * confirms. The work must call a step, and no other service. Its `transaction()` joins the one that is checked, and
+   * its messages are not sent.
    */
   checkSteps<State>(work: (tx: Tx) => Promise<unknown>, observe: () => Promise<State>): Promise<State> {
     return checkSteps(this.#core, work, observe);

@@ -2,8 +2,10 @@ import {
   checkPools,
   type Connection,
   type Database,
+  describeLogin,
   type Dialect,
   type Isolation,
+  type Login,
   numberValues,
   type Query,
 } from "./database.js";
@@ -25,6 +27,7 @@ interface Runner {
   startTransaction: (isolation?: string) => Promise<void>;
   commitTransaction: () => Promise<void>;
   rollbackTransaction: () => Promise<void>;
+  connect: () => Promise<object>;
   release: () => Promise<void>;
 }
 
@@ -95,6 +98,10 @@ export function adaptTypeorm<Manager>(callers: DataSource<Manager>, steps: DataS
   return {
     dialect,
     begin: (pool, isolation) => beginTransaction(dialect, pool === "steps" ? steps : callers, isolation),
+    async readLogin(): Promise<Login> {
+      const runner = steps.createQueryRunner() as Runner;
+      return describeLogin(await runner.connect().finally(() => runner.release()));
+    },
     resolve(tx): Promise<{ query: Query }> {
       const runner = (tx as { queryRunner?: Runner }).queryRunner;
       if (!runner) return Promise.reject(new TypeError("the EntityManager is not that of a transaction"));
