@@ -40,6 +40,13 @@ void databases_sweep(struct databases *db, bool soon)
         uv_timer_start(&db->sweep, on_sweep, wait_ms, 0);
 }
 
+void databases_close_unused(struct databases *db)
+{
+    struct pool *pool;
+    TAILQ_FOREACH (pool, &db->pools, next)
+        pool_close_unused(pool);
+}
+
 void databases_set_role(struct databases *db, bool leads, int64_t time_us)
 {
     if (leads && !db->leads)

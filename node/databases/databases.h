@@ -116,6 +116,8 @@ int databases_open(struct databases **db, const struct databases_config *config)
 /* Requests under way end without their callback.  `cb` fires later, when no handle is left;
  * then it is gone. */
 void databases_close(struct databases *db, void (*cb)(void *data), void *data);
+/* Close the connections that no request has. */
+void databases_close_unused(struct databases *db);
 /* This node calls branches from now on, or does not any more.  `time_us` is sm_time_us(): transactions that
  * have begun by then may have had tries of another leader. */
 void databases_set_role(struct databases *db, bool leads, int64_t time_us);

@@ -111,6 +111,7 @@ int reset_continue(struct development *dev, struct job *job)
     }
     relay_forget_rows(node->relay);
     messages_clear(&dev->messages);
+    databases_close_unused(node->databases); /* PostgreSQL drops no database that has a connection */
     return ASSENT_OK;
 }
 
