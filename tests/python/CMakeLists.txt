@@ -3,7 +3,7 @@ add_test(NAME python_environment COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/environment
 set_tests_properties(python_environment PROPERTIES TIMEOUT 600 LABELS "python;integration" FIXTURES_SETUP python)
 
 # Three parts run side by side.  python_library has every file that no other test takes.
-set(steps "test_(step.*|announcements|deciding_callers|compensations|lookups|workers)")
+set(steps "test_(step.*|announcements|deciding_callers|compensations|lookups|workers|processes|fixtures)")
 set(participants "test_(adapters|consumers|frameworks|guard|handler_writes|held_blocks|.*_effects|outbox.*|refusals|responses)")
 file(GLOB files RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS test_*.py)
 list(REMOVE_ITEM files test_stacks.py test_interruptions.py)
@@ -40,4 +40,9 @@ set_tests_properties(outbox_tutorial PROPERTIES TIMEOUT 900 LABELS "python;docs;
 add_test(NAME python_steps_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR} docs/tutorial/steps-python.md)
 set_tests_properties(python_steps_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
+    FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0")
+
+add_test(NAME processes_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
+    ${CMAKE_BINARY_DIR} docs/tutorial/processes.md)
+set_tests_properties(processes_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
     FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0")

@@ -7,9 +7,11 @@ import servers
 from processes import until
 
 import assent
+from assent._base.harness import harness
 from assent._databases import rows as _rows
 
 _rows.CHECK_SECONDS = float("inf")  # some tests count statements
+harness.is_active = False  # these tests need the library as a service has it
 
 
 @pytest.fixture(scope="session")

@@ -46,10 +46,11 @@ def test_the_vector_of_a_callback(monkeypatch):
 
 
 def test_the_vectors_of_a_query_and_a_message():
-    header, keys = re.search(r"Assent-Query: (\S+)", VECTORS)[1], re.findall(r"`(\w{64})`", VECTORS)[-2:]
+    header, keys = re.search(r"Assent-Query: (\S+)", VECTORS)[1], re.findall(r"`(\w{64})`", VECTORS)[-3:]
     query = verify_query(header, XID, [b"o" * 32, VECTOR_KEY.encode()])
     assert format_query(query._replace(header=""), XID, VECTOR_KEY.encode()) == header
-    assert [query.signing_key, derive_sender_key(VECTOR_KEY.encode(), "order-7")] == keys
+    of_process = derive_key(VECTOR_KEY.encode(), "assent-process", "order-7")
+    assert [query.signing_key, derive_sender_key(VECTOR_KEY.encode(), "order-7"), of_process] == keys
 
 
 def test_the_vectors_of_a_request():

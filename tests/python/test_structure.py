@@ -20,7 +20,7 @@ from assent._base.blocking import run
 LIBRARY = SOURCES / "client/python/assent"
 # A module imports only from its own layer and from earlier ones.  "" stands for the public modules.
 LAYERS = ["_errors", "_base", "_protocol", "_databases", "_participants", "_transactions", "_steps", "_outbox", "_processes",
-          "_services", "_integrations", ""]
+          "_services", "_integrations", "_testing", ""]
 
 # Every attribute of another package that the library replaces, by the test that needs it.
 AT_START = {

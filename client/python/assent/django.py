@@ -21,6 +21,7 @@ from . import Client, Outbox, Refused, Request, Signal, Transaction
 from ._base.blocking import run
 from ._base.call import read_asgi_target, read_wsgi_target
 from ._base.handler import Handler, wrap_view
+from ._base.harness import harness
 from ._base.keys import read_keys
 from ._base.methods import read_signature
 from ._base.response import FinalResponse
@@ -257,7 +258,7 @@ class JoinMiddleware:
         if self._steps is not None:
             self._steps._start_serving(None)
         self._has_url = bool(getattr(settings, "ASSENT_SERVICE_URL", None) or os.environ.get("ASSENT_SERVICE_URL"))
-        aliases = getattr(settings, "ASSENT_DATABASES", {} if self._has_url else None)
+        aliases = getattr(settings, "ASSENT_DATABASES", {} if self._has_url or harness.is_active else None)
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases

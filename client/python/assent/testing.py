@@ -1,50 +1,57 @@
-"""Checks of declared steps, and a pytest plugin with a local node.
+"""Helpers for an application's tests, and the pytest plugin (docs/how-to/test-your-service.md).
 
-The plugin runs `assentd` from the PATH, or the program that ASSENTD names.
+Once it is imported, a service needs none of its settings, and a request that finds no node fails at once.
 """
 
 import contextlib
-import dataclasses
-import os
-import secrets
-import shutil
-import socket
-import subprocess
-import time
+import importlib.util
 from collections.abc import Iterator
-from pathlib import Path
 
-import httpx
-import pytest
-
-from . import Client
+from ._base.harness import harness as _harness
+from ._base.recording import ProcessCommand, Recording, SentMessage
+from ._base.recording import enter_recording as _enter_recording
 from ._services.outgoing import mocks as _mocks
 from ._steps.checks import check_steps, check_steps_async
 from ._steps.maintenance import Maintenance as _Maintenance
+from ._testing.cluster import Cluster
 
-__all__ = ["Node", "assent_client", "assent_node", "check_steps", "check_steps_async", "mock_services"]
+__all__ = [
+    "Cluster",
+    "ProcessCommand",
+    "Recording",
+    "SentMessage",
+    "check_steps",
+    "check_steps_async",
+    "mock_services",
+    "record",
+]
 
-_START_SECONDS = 60
-_STARTS = 3  # another program may take a port before the node binds it
+if importlib.util.find_spec("pytest"):  # Django's runner does not need it
+    from ._testing.fixtures import Node, assent_client, assent_cluster, assent_dev_server, assent_node
+
+    __all__ += ["Node", "assent_client", "assent_cluster", "assent_dev_server", "assent_node"]
+
+_harness.activate()
 
 
-@dataclasses.dataclass(frozen=True)
-class Node:
-    """`key` signs all of the node's calls to http:// URLs."""
+def record() -> contextlib.AbstractContextManager[Recording]:
+    """Record the messages and the commands to processes.  They are sent only if the test has `assent_cluster`.
 
-    url: str
-    key: str
+    A transaction without steps needs no cluster in this block.
+    """
+    return _enter_recording(Recording())
 
 
 @contextlib.contextmanager
-def mock_services() -> Iterator[None]:
-    """Declare that mocks respond to this process's requests to listed services.
+def mock_services() -> Iterator[Recording]:
+    """Like `record()`, and declare that mocks respond to this process's requests to listed services.
 
     Such a request carries no transaction and needs no vote, so a caller without steps of its own needs no cluster.
     """
     _mocks.append(token := object())
     try:
-        yield
+        with record() as recording:
+            yield recording
     finally:
         _mocks.remove(token)
 
@@ -52,61 +59,3 @@ def mock_services() -> Iterator[None]:
 def pytest_configure() -> None:
     """Tests do not listen at the service URL, and may forbid other threads to use their database."""
     _Maintenance.is_enabled = False
-
-
-def _find_addresses(count: int) -> list[str]:
-    with contextlib.ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
-
-
-def _await_ready(process: subprocess.Popen[bytes], url: str) -> bool:
-    deadline = time.monotonic() + _START_SECONDS
-    with httpx.Client(trust_env=False) as http:
-        while process.poll() is None and time.monotonic() < deadline:
-            with contextlib.suppress(httpx.TransportError):
-                if http.get(f"{url}/readyz").is_success:
-                    return True
-            time.sleep(0.05)
-    return False
-
-
-def _start_node(program: str, folder: Path, key: str) -> tuple[subprocess.Popen[bytes], str]:
-    peer, http, rpc = _find_addresses(3)
-    (folder / "key").touch(0o600)
-    (folder / "key").write_text(key)
-    command = [program, "--id", "1", "--data", "data", "--cluster", f"1={peer}", "--http", http, "--rpc", rpc]
-    command += ["--insecure", "--branch-secret", "http://=key"]
-    # The node also reads its options from variables, which here are meant for clients.
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("ASSENT_")}
-    with open(folder / "log", "wb") as log:
-        return subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log), f"http://{http}"
-
-
-@pytest.fixture(scope="session")
-def assent_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """One node on loopback for the whole session, without TLS or authentication."""
-    name = os.environ.get("ASSENTD", "assentd")
-    program = shutil.which(name)
-    if program is None:
-        pytest.fail(f"{name} was not found: put assentd on the PATH, or set ASSENTD to its path", pytrace=False)
-    key = secrets.token_hex(16)
-    for _ in range(_STARTS):
-        folder = tmp_path_factory.mktemp("assent")
-        process, url = _start_node(os.path.abspath(program), folder, key)
-        try:
-            if _await_ready(process, url):
-                yield Node(url, key)
-                return
-        finally:
-            process.kill()
-            process.wait()
-            shutil.rmtree(folder / "data", ignore_errors=True)
-    pytest.fail(f"assentd did not start:\n{(folder / 'log').read_text(errors='replace')[-2000:]}", pytrace=False)
-
-
-@pytest.fixture
-def assent_client(assent_node: Node) -> Iterator[Client]:
-    """A client of that node, in a namespace of its own."""
-    with Client(assent_node.url, namespace=f"test-{secrets.token_hex(4)}") as client:
-        yield client

@@ -5,9 +5,15 @@ import os
 import sys
 from collections.abc import Sequence
 
+from .harness import harness
+
 KEY_BYTES_MIN = 32
 
 Key = str | bytes | Sequence[str | bytes]
+
+
+def read_default_key() -> str:
+    return os.environ.get("ASSENT_PROPAGATION_KEY") or (harness.key if harness.is_active or harness.cluster else "")
 
 
 def find_keys(key: Key | None) -> list[bytes]:
@@ -15,7 +21,7 @@ def find_keys(key: Key | None) -> list[bytes]:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     if key is None and settings is not None and settings.configured:
         key = getattr(settings, "ASSENT_PROPAGATION_KEY", None)
-    return read_keys(key) if key is not None or os.environ.get("ASSENT_PROPAGATION_KEY") else []
+    return read_keys(key) if key is not None or read_default_key() else []
 
 
 def derive_sender_key(key: bytes, xid: str) -> str:
@@ -25,7 +31,7 @@ def derive_sender_key(key: bytes, xid: str) -> str:
 
 def read_keys(key: Key | None) -> list[bytes]:
     """The first key signs, and all verify."""
-    key = os.environ.get("ASSENT_PROPAGATION_KEY", "") if key is None else key
+    key = read_default_key() if key is None else key
     texts = [
         text.encode() if isinstance(text, str) else text for text in ([key] if isinstance(key, str | bytes) else key)
     ]

@@ -1,5 +1,6 @@
 """The middleware of FastAPI and Starlette that joins the transaction of a calling service."""
 
+import asyncio
 import contextlib
 import functools
 import sys
@@ -15,8 +16,9 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from .._base.blocking import await_to_end, run
+from .._base.blocking import await_to_end, is_in_event_loop, run
 from .._base.call import Request, read_asgi_target
+from .._base.harness import harness
 from .._base.keys import Key, read_keys
 from .._base.response import FinalResponse
 from .._base.scope import Scope as RequestScope
@@ -188,6 +190,8 @@ class JoinMiddleware:
             raise self._failure
         if self._steps is not None:
             self._steps._maintenance.start(self._client._transport, is_serving=True)
+        if scope["type"] == "lifespan" and harness.is_active and is_in_event_loop():
+            harness.loop = asyncio.get_running_loop()
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return

@@ -18,13 +18,14 @@ from typing import Any, Protocol
 from .._base import json as _json
 from .._base.blocking import is_blocking, make_blocking, run
 from .._base.call import Call
+from .._base.harness import harness
 from .._base.integrations import find_integration, list_integrations
 from .._base.scope import current, warn_once
 from .._databases.database import Database, read_error_code
 from .._databases.local import enlisted
 from .._databases.postgresql import PostgreSql
 from .._errors import Error, log
-from .._protocol.requests import post_undecided
+from .._protocol.requests import draw_xid, post_undecided
 from .._protocol.transport import quote
 from .._transactions.client import AsyncClient, BaseClient, Client, Step, list_fields, list_urls
 from .message import Message, create_message
@@ -33,6 +34,7 @@ from .table import Sender, Table, find_created_table, read_table, stamp_rows
 SAGA_URL = "saga:"
 NO_FRAMEWORK = "send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()"
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
+NO_SQLITE = "the outbox needs PostgreSQL, MariaDB or MySQL.  On SQLite, a test can use assent.testing.record()"
 NO_TABLE = (
     "this transaction cannot use the outbox table of {0}, so its connection may lead to another database.  If the "
     "table has been dropped or claimed meanwhile, repeat the transaction, or run: assentctl outbox claim {0}"
@@ -70,6 +72,9 @@ class Pending:
 
 class FrameworkSender(Sender, Protocol):
     async def flush(self) -> None: ...
+
+    def read_login(self) -> tuple[str | None, int | str | None, str | None]:
+        """The host, port and password with which the framework is configured."""
 
     def get_pending(self) -> Pending:
         """That of the open transaction, whose end calls its methods."""
@@ -224,6 +229,15 @@ class BaseOutbox[C: BaseClient]:
         if has_key:
             await sender.flush()
         await check_transaction(sender)
+        if harness.recording is not None and not message.refusal:
+            message.xid = message.xid or (draw_xid() if harness.is_offline() else None)
+            harness.recording._add_message(message, message.xid or "")
+        if harness.is_offline():
+            return message.xid or ""
+        if not sender.database.KINDS:
+            raise Error("UNSUPPORTED", NO_SQLITE)
+        if harness.cluster is not None:
+            await harness.cluster._register_database(self, sender)
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit

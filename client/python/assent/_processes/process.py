@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Concatenate, Protocol, Self, cast, overload
 
 from .._base.blocking import run
+from .._base.harness import harness
 from .._base.integrations import install_integrations, list_integrations
 from .._base.json import encode, name_fields
 from .._base.scope import current
@@ -107,10 +108,12 @@ class BaseProcess[T]:
     async def _send(self, verb: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Return the response, which is empty for a row."""
         key = f"process:{check_id('the id of a process', fields['xid'])}"
-        if (transaction := self._find_transaction(verb)) is None:
-            return await self._transport.request("POST", f"process/{verb}", fields)
-        if self._outbox is None:
+        if (transaction := self._find_transaction(verb)) is not None and self._outbox is None:
             raise Error("INVALID", NO_OUTBOX.format(verb))
+        if harness.recording is not None:
+            harness.recording._add_command(verb, self.name, fields)
+        if transaction is None or self._outbox is None:
+            return {} if harness.is_offline() else await self._transport.request("POST", f"process/{verb}", fields)
         message = Message(f"process:{verb}", encode(fields), key, {}, {}, refusal=IN_STEP.format(verb))
         self._outbox._add_trace(message.fields)
         await self._outbox._write(transaction, message, has_key=True, is_independent=True)
@@ -118,11 +121,12 @@ class BaseProcess[T]:
 
     async def _start(self, xid: str, args: Sequence[Any], options: Mapping[str, Any]) -> bool | None:
         declaration, stored = self._declaration, self._declaration.store_input(args, options)
-        url, keys = self._steps._read_settings()
         context = {**declaration.database.store_locale(), **declaration.database.store_tenant()}
         context["context"] = self._steps._store_context(store_value)
         fields = {"xid": xid, "name": self.name, "version": declaration.version, "input": stored, **self._labels}
-        fields |= {"url": f"{url}/assent/steps/{PROCESS}", "signingKey": derive_key(keys[0], PROCESS, xid)}
+        if not harness.is_offline():
+            url, keys = self._steps._read_settings()
+            fields |= {"url": f"{url}/assent/steps/{PROCESS}", "signingKey": derive_key(keys[0], PROCESS, xid)}
         fields["context"] = check_size("the context of the process", context, CONTEXT_BYTES_MAX)
         fields["hasUndo"] = None in declaration.undos
         fields["signals"] = [{"name": name, "hasUndo": name in declaration.undos} for name in declaration.signals]

@@ -20,6 +20,8 @@ import httpx
 
 from .._base import json as _json
 from .._base.blocking import is_blocking, resolve, run_concurrently, sleep
+from .._base.harness import NO_NODE, harness
+from .._base.tracing import inject_trace
 from .._errors import Error, OutcomeUnknown, log
 from .batches import MEMBER_BYTES_MAX, MEMBERS_MAX, Member, Queue, distribute_responses, encode_batch
 from .cluster import IDENTITY_HEADER, NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
@@ -136,7 +138,7 @@ class Transport:
         cluster_identity: str | None = None,
     ) -> None:
         self._nodes = [parse_node(node.strip(), "https" if tls else "http") for node in nodes if node.strip()]
-        if not self._nodes:
+        if not self._nodes and not harness.is_active:
             raise ValueError("no node is given: pass their addresses, or set ASSENT_ENDPOINTS")
         schemes = {node.scheme for node in self._nodes}
         if (token or tls) and "http" in schemes:
@@ -146,7 +148,7 @@ class Transport:
         self.namespace = namespace
         self._token = token
         self._timeout = timeout
-        self._trace = trace
+        self._trace: Trace | None = trace or inject_trace
         self.resources: dict[str, tuple[float, dict[str, Any]]] = {}  # the cache of `_resource`
         self._membership = Membership([node.netloc.decode() for node in self._nodes], cluster_identity)
         self._location = Location(self._nodes, self._membership)
@@ -192,12 +194,15 @@ class Transport:
 
     def _locate(self) -> Transport:
         """Return the transport to the cluster that has the namespace, as far as the client knows."""
-        nodes, membership = self._location.cluster
+        nodes, membership = self._location.cluster if harness.cluster is None else harness.cluster._location
         if membership is self._membership:
             return self
         successor = self._successor
         if successor is None or successor._membership is not membership:
-            successor = self._successor = self._copy_for(nodes, membership)
+            successor = self._copy_for(nodes, membership)
+            if harness.cluster is not None:  # it has neither TLS nor authentication
+                successor._token = None
+            self._successor = successor
         return successor
 
     def get_identity(self) -> str:
@@ -227,6 +232,8 @@ class Transport:
     def _get_channel(self) -> Channel:
         """Processes that shared a socket would read each other's responses, and a socket belongs to one event loop."""
         key = os.getpid(), asyncio.get_running_loop() if self._is_async else None
+        if harness.cluster is not None and self._is_async:
+            harness.cluster._note_loop()
         if key not in self._pools:
             for pid, loop in list(self._pools):
                 if loop is not None and loop.is_closed():
@@ -471,6 +478,12 @@ class Transport:
         assert self._membership.binding is not None
         return self._membership.binding.cluster.identity
 
+    async def find_node(self) -> bool:
+        """In a test, return whether a node has responded, now or earlier."""
+        with contextlib.suppress(Error):
+            return bool(self.get_identity() or await self.fetch_identity())
+        return False
+
     async def _learn_cluster(self, due: float | None) -> None:
         deadline = limit_deadline(self._timeout, due)
         for rounds in itertools.count(1):
@@ -488,13 +501,17 @@ class Transport:
         binding, index = self._membership.binding, self._current
         if binding is not None and index in binding.confirmed:
             return binding, index
+        if not self._nodes:
+            raise Error("UNREACHABLE", NO_NODE, retryable=False)
         try:
             if binding is not None and await self._probe(index, limit) == binding.cluster:
                 binding.confirmed.add(index)
                 return binding, index
             # Its own cluster gets more time to respond before a client leaves it.
             binding, index = await self._survey_nodes(binding, index, limit if binding is None else 2 * limit)
-        except Failure:
+        except Failure as failure:
+            if harness.is_active and binding is None and failure.error.code == "UNREACHABLE":
+                raise Error("UNREACHABLE", f"{failure.error.message}; {NO_NODE}", retryable=False) from failure
             self._pass_node(index)
             raise
         self._current = index

@@ -7,19 +7,20 @@ import copy
 import functools
 import secrets
 from collections.abc import Callable
-from typing import Any, cast
+from typing import Any
 
 from .._base.blocking import call_function, run
 from .._base.call import Call
+from .._base.recording import Recording, enter_recording
 from .._databases.savepoints import check_losses
 from .._errors import Error
 from .._transactions.decided import DecidedTransaction, simulation
-from .._transactions.root import Invitation
+from .._transactions.offline import TrialPart
 from .._transactions.transaction import BaseTransaction, Role
 from .steps import Execution
 
 REFUSAL = "a refused decision"
-SERVICE = "check_steps() cannot include another service: use a mock in mock_services()"
+SERVICE = "check_steps() cannot include another service, a branch or a lock: use a mock in mock_services()"
 SHARED = (
     "in a TestCase, the caller's rollback would also undo this step, so that its compensation is not tested: use "
     "TransactionTestCase"
@@ -66,6 +67,12 @@ class Trial(BaseTransaction):
         if self._meets(execution, "a failed commit"):
             raise SimulatedFailure
 
+    def check_decision(self) -> None:
+        """A block with steps is about to commit."""
+        if self._fault == REFUSAL:
+            self.has_refused = True
+            raise Error("TXN_DECIDED", "check_steps() rolls this transaction back")
+
     def _meets(self, execution: Execution, fault: str) -> bool:
         return self._fault == fault and self._steps.index(execution) == self._faulty
 
@@ -87,14 +94,8 @@ class Trial(BaseTransaction):
             await finish(execution, op)
 
 
-class TrialCaller(DecidedTransaction):
+class TrialCaller(TrialPart, DecidedTransaction):
     """A block with `decided_by` in the action.  Its local transaction is real, and its steps are those of the trial."""
-
-    _has_steps = False
-
-    @property
-    def _trial(self) -> Trial:
-        return cast(tuple[Trial, object], simulation.get())[0]
 
     def _check_settings(self) -> None:
         """It needs neither a URL nor a key."""
@@ -102,41 +103,13 @@ class TrialCaller(DecidedTransaction):
     async def _open(self) -> None:
         """No cluster would send its query."""
 
-    async def _ensure_begun(self) -> None:
-        await self._trial._ensure_begun()
-
-    async def _invite_request(self) -> Invitation:
-        return await self._trial._invite_request()
-
-    async def _change_step(self, call: Call, **fields: Any) -> None:
-        await self._trial._change_step(call, **fields)
-
-    async def _fetch_cluster(self) -> str:
-        return await self._trial._fetch_cluster()
-
     async def _begin_for_rollback(self) -> None:
         """There is no cluster to tell."""
-
-    async def _start_step(self, execution: Execution) -> None:
-        self._has_steps = True
-        await self._trial._start_step(execution)
 
     async def _check_step_database(self, name: str | None) -> None:
         if self._caller.is_in_test and self._caller.has_database(name):
             raise AssertionError(SHARED)
         await super()._check_step_database(name)
-
-    async def _register_step(self, execution: Execution) -> Call:
-        return await self._trial._register_step(execution)
-
-    async def _finish_step(self, execution: Execution) -> None:
-        await self._trial._finish_step(execution)
-
-    async def _vote(self) -> None:
-        await super()._vote()
-        if self._has_steps and self._trial._fault == REFUSAL:
-            self._trial.has_refused = True
-            raise Error("TXN_DECIDED", "check_steps() rolls this transaction back")
 
 
 async def finish(execution: Execution, op: str) -> None:
@@ -149,7 +122,11 @@ async def finish(execution: Execution, op: str) -> None:
 
 async def check_steps_async(action: Callable[[], object], observe: Callable[[], object]) -> Any:
     """`check_steps()` for asyncio.  Either function may return an awaitable."""
+    with enter_recording(Recording(is_trial=True)) as recording:
+        return await run_trials(action, observe, recording)
 
+
+async def run_trials(action: Callable[[], object], observe: Callable[[], object], recording: Recording) -> Any:
     async def expect(expected: object, event: str) -> None:
         if (found := await call(observe)) != expected:
             raise AssertionError(f"after {event}, the state is {found!r} instead of {expected!r}")
@@ -167,6 +144,7 @@ async def check_steps_async(action: Callable[[], object], observe: Callable[[], 
                 await (failing := Trial(position, fault)).run(action)
             await failing.finish("cancel")
             await expect(before, f"{fault} of the step {step.declaration.name}")
+    recording.messages, recording.processes = [], []  # it keeps those of the run that commits
     await (trial := Trial()).run(action)
     await trial.finish("confirm")
     after = copy.deepcopy(await call(observe))

@@ -21,11 +21,13 @@ from typing import Any, Concatenate, NamedTuple, Protocol
 
 from .._base.blocking import BlockingContext, call_application, is_blocking
 from .._base.call import Call, Request, parse_call, parse_id, read_headers, verify_signature
+from .._base.harness import FIXTURE, harness
 from .._base.integrations import install_integrations
 from .._base.json import Encoded, encode_plain
 from .._base.keys import Key, read_keys
 from .._base.scope import Block, StepScope, check_inner_block, current, enter_scope, get_transaction
 from .._base.single_use import make_context
+from .._base.tracing import continue_trace
 from .._databases.database import GUARD_TABLE, Database, check_table_name
 from .._databases.local import Local, is_connector, open_local
 from .._databases.overwrites import Overwrites, StaleRows
@@ -322,6 +324,8 @@ class Steps:
 
     def _read_settings(self) -> tuple[str, list[bytes]]:
         """Not in the constructor, so that tests can import the steps without the settings."""
+        if harness.cluster is not None:
+            return harness.cluster._callbacks.locate(self), read_keys(self._key)
         if self._settings is None:
             url = self._url or os.environ.get("ASSENT_SERVICE_URL", "")
             parts = urllib.parse.urlsplit(url)
@@ -329,16 +333,21 @@ class Steps:
             if not is_plain or parts.scheme not in ("http", "https") or parts.hostname in (None, "0.0.0.0", "::"):
                 raise ValueError(
                     "set ASSENT_SERVICE_URL to the URL at which the nodes reach any instance of this service, "
-                    "such as https://stock:8443"
+                    "such as https://stock:8443" + (f"; or {FIXTURE}" if harness.is_active else "")
                 )
             self._settings = url.rstrip("/"), read_keys(self._key)
         return self._settings
+
+    def _check_settings(self) -> None:
+        """A test needs the URL only for a step, and may get it from a fixture."""
+        if not harness.is_active or self._url or os.environ.get("ASSENT_SERVICE_URL"):
+            self._read_settings()
 
     def _start_serving(self, key: Key | None) -> Key | None:
         """Check what can be checked before a call.  Return the key that the middleware must use."""
         if self._key is None:
             self._key = key
-        self._read_settings()
+        self._check_settings()
         for declaration in self._declarations.values():
             declaration.check_types()
         for process in self._processes.values():
@@ -666,6 +675,10 @@ class Steps:
             call = self._verify(name, request)
         except Refused as refusal:
             return Answer(refusal.status, str(refusal).encode())
+        with continue_trace(request.headers):
+            return await self._serve_call(name, call)
+
+    async def _serve_call(self, name: str, call: Call) -> Answer:
         try:
             if name == CALLER and call.op == "query":
                 if (found := await self._query_caller(call, json.loads(call.body))) is None:

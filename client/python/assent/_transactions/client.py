@@ -14,9 +14,11 @@ from typing import Any, Literal, NamedTuple, Self
 
 from .._base.blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from .._base.call import Call
+from .._base.harness import harness
 from .._base.integrations import install_integrations
 from .._base.json import Encoded, decode, name_fields
 from .._base.keys import Key, derive_sender_key, find_keys
+from .._base.scope import Scope, current, enter_scope
 from .._base.single_use import SingleUse, make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.local import is_connector, open_local
@@ -25,8 +27,9 @@ from .._participants.guarded_block import GuardedBlock, enter_alone
 from .._protocol.requests import begin_new, check_urls, draw_xid, post_acknowledgement, report
 from .._protocol.state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from .._protocol.transport import Token, Trace, Transport, quote
-from .decided import run_decided
+from .decided import run_decided, simulation
 from .global_block import run_global
+from .offline import AsyncOffline, BlockingOffline
 from .root import PREFIX
 from .transaction import AsyncTransaction, BaseTransaction, Mode, Transaction
 
@@ -99,7 +102,7 @@ class BaseClient:
         token      an access token, or a function that returns the current one; it is called for each attempt
         tls        a CA file, or a context, for example with a client certificate
         timeout    the seconds for which a request is retried
-        trace      a function that adds `traceparent` to a dictionary, such as `opentelemetry.propagate.inject`
+        trace      a function that adds `traceparent` to a dictionary; by default that of OpenTelemetry, if imported
         cluster_identity
                    the only cluster to use, as `assentctl status` shows it.  The default is ASSENT_CLUSTER_IDENTITY.
                    Without one, the client learns it from the nodes.
@@ -156,7 +159,20 @@ class BaseClient:
     ) -> SingleUse[T]:
         if "decided_by" in fields:  # None is an error
             return SingleUse(run_decided(self._transport, wait, fields.pop("decided_by"), fields))
-        return SingleUse(run_global(kind, self._transport, wait, check_table_name(guard_table), fields))
+        open_global = self._run_recorded if harness.is_offline() else run_global
+        return SingleUse(open_global(kind, self._transport, wait, check_table_name(guard_table), fields))
+
+    @staticmethod
+    @contextlib.asynccontextmanager
+    async def _run_recorded(kind: Any, transport: Transport, *arguments: Any) -> AsyncIterator[Any]:
+        """In `check_steps()`, or in `record()`, where the test may have a node of its own."""
+        scope, trial = current.get(), simulation.get()
+        if trial is not None or not await transport.find_node():
+            kind = AsyncOffline if kind is AsyncTransaction else BlockingOffline
+        is_in_trial = trial is not None and scope is trial[0]._scope  # which would refuse an inner block
+        with enter_scope(Scope(scope) if is_in_trial else scope):
+            async with run_global(kind, transport, *arguments) as tx:
+                yield tx
 
 
 class AsyncClient(BaseClient):

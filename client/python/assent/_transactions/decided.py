@@ -77,7 +77,7 @@ class DecidedTransaction(DeferredTransaction):
         self._scope.effects, self._scope.markers, self._scope.savepoints = ([],), ([],), {}
 
     def _check_settings(self) -> None:
-        self._caller.steps._read_settings()
+        self._caller.steps._check_settings()
 
     async def _open(self) -> None:
         """Announce the query.  Call it before the work, whose steps and requests may run in other contexts."""

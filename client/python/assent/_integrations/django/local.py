@@ -9,6 +9,7 @@ from django.conf import settings
 from django.db import connections, transaction
 
 from ..._base.blocking import is_blocking
+from ..._base.harness import harness
 from ..._base.scope import current, outside, warn_once
 from ..._databases.database import ENDED, NO_ROLLBACK, DiscardOnInterruption
 from ..._databases.drivers import wrap_connection
@@ -19,6 +20,10 @@ from ..._steps.locations import TENANT
 from .hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 
 HELD = "_assent_held"
+NEVER_COMMITS = (
+    "a TestCase never commits, so the node and its callbacks would not see this work: use "
+    "assent.django_testing.ClusterTestCase, or with pytest django_db(transaction=True)"
+)
 
 
 class DjangoLocal(Local):
@@ -203,6 +208,12 @@ def is_in_test(wrapper: Any) -> bool:
         and wrapper.atomic_blocks[0]._from_testcase
         and not hasattr(wrapper.atomic_blocks[0], HELD)
     )
+
+
+def check_commits(wrapper: Any) -> None:
+    """Call it before work that a test's node is to finish."""
+    if harness.cluster is not None and not harness.is_offline() and is_in_test(wrapper):
+        raise Error("UNSUPPORTED", NEVER_COMMITS)
 
 
 def find_wrapper(handle: Any) -> Any:

@@ -4,7 +4,7 @@ from typing import Any
 
 from ..._outbox.outbox import Pending
 from .hooks import PENDING, find_pending
-from .local import open_django
+from .local import check_commits, open_django
 
 
 class DjangoSender:
@@ -12,6 +12,7 @@ class DjangoSender:
         local = open_django(handle)
         self.database = local.database
         self._wrapper = local.handle
+        check_commits(self._wrapper)
 
     async def query(self, sql: str, *values: object) -> Any:
         with self._wrapper.cursor() as cursor:
@@ -25,6 +26,10 @@ class DjangoSender:
 
     async def flush(self) -> None:
         """Django writes changes at once."""
+
+    def read_login(self) -> tuple[str | None, int | str | None, str | None]:
+        settings = self._wrapper.settings_dict
+        return settings["HOST"], settings["PORT"], settings["PASSWORD"]
 
     def get_pending(self) -> Pending:
         if (pending := find_pending(self._wrapper)) is None:

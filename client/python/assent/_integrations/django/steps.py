@@ -20,7 +20,7 @@ from ..._steps.databases import StepDatabase
 from ..._steps.locations import TENANT
 from ..._steps.steps import Steps
 from .hooks import REPLACED, blocks, commit_held_blocks
-from .local import find_wrapper, has_tenants, is_in_test
+from .local import check_commits, find_wrapper, has_tenants, is_in_test
 from .spares import borrow_spare, is_pooled
 
 LOCAL_TIME, LANGUAGE = "localTime", "language"  # in a step's payload
@@ -63,7 +63,7 @@ class DjangoAlias(StepDatabase):
         return enter_tenant(self._choose_alias(), payload)
 
     def find_transaction(self) -> object:
-        wrapper = connections[self._choose_alias()]
+        check_commits(wrapper := connections[self._choose_alias()])
         if is_in_test(wrapper) and all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             return None
         return wrapper.alias if wrapper.connection is not None and not wrapper.get_autocommit() else None
@@ -115,7 +115,7 @@ def get_steps() -> Steps:
 @contextlib.contextmanager
 def suspend_transactions(alias: str) -> Iterator[None]:
     """Give `alias` another connection if it has a transaction, and every alias that is part of a block."""
-    own = find_wrapper(alias)
+    check_commits(own := find_wrapper(alias))
     run(commit_held_blocks(own))  # a new connection would wait for their locks
     # Requests that wait for this callback may hold every connection of the alias's pool.
     is_busy = is_pooled(own) if own.connection is None else own.in_atomic_block or not own.autocommit

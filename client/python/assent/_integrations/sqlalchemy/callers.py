@@ -53,6 +53,7 @@ class SessionCaller(Caller):
             raise TypeError("decided_by takes a Session with Client, and an AsyncSession with AsyncClient")
         super().__init__(steps or find_steps(session), session)
         self.steps._get_database().check("the session of decided_by", self._is_async)
+        self.handle = handle  # as the application has it
         self.payload[IS_ASYNC] = self._is_async
         self._refusal: Error | None = None  # kept, because the application may catch it
         self._hook_error: Exception | None = None

@@ -162,6 +162,10 @@ class SessionSender:
         """As before a query."""
         await call(self.database.is_async, lambda: autoflush(self._session))
 
+    def read_login(self) -> tuple[str | None, int | str | None, str | None]:
+        url = self._connection.engine.url
+        return str(url.query.get("host") or url.query.get("unix_socket") or url.host or ""), url.port, url.password
+
     def _find_savepoint(self) -> object:
         """The one that stands for the session's transaction, if that is certain."""
         is_nested = (
