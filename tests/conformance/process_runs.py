@@ -264,8 +264,11 @@ def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
 @add_to(ALONE, in_stacks=False)
 def a_process_that_reaches_a_limit_is_undone(shop, id):
     """A real journal takes too long to fill; faults.py does that."""
-    full = make_error(409, "LIMIT", "the journal is full")
-    with intercept_advance(shop, id, "wait", lambda request: full, ALL):
+    def take_only_commit(request):
+        shop.uplink.forward(request.with_fields(wait=None))
+        return make_error(409, "LIMIT", "the journal is full")
+
+    with intercept_advance(shop, id, "wait", take_only_commit, ALL):
         start_process(shop, id, call("first", step("book", id)), sleep(ms=1, swallow=True), call("second"))
         view = check_process(shop, id, "ROLLED_BACK", None, ["call:first", *list_undone(id), "unstart"])
     assert "the journal is full" in view["reason"], view
