@@ -250,6 +250,8 @@ static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_nod
     /* a reason or an error that statemachine/transactions/operator/cause.c has taken apart */
     if (is_text(map, "code", "OTHER"))
         return bytes_equal(parent, bytes_of("cause")) ? conceal_reason : conceal_error;
+    if (is_text(map, "code", "PROCESS_FAILED"))
+        return conceal_message;
     const bool is_error = is_text(map, "code", "STEP_FAILED") || is_text(map, "code", "RETRIES_EXHAUSTED") ||
                           is_text(map, "code", "SENDER_ROLLED_BACK");
     return is_error ? conceal_error : conceal_response;

@@ -39,8 +39,8 @@ static bool has_succeeded(const struct step *s)
         return false;
     if (s->is_run_by_cluster)
         return s->p->action == SM_OUTCOME_SUCCESS || s->facts->ran_us != 0;
-    return s->facts->undo == BRANCH_UNDO_DONE || txn_stands(s->t) == TXN_COMMITTING ||
-           txn_stands(s->t) == TXN_COMMITTED;
+    return s->facts->undo == BRANCH_UNDO_DONE || s->t->process.has_voted ||
+           txn_stands(s->t) == TXN_COMMITTING || txn_stands(s->t) == TXN_COMMITTED;
 }
 
 /* Nobody calls such a step, so it has work only if its success was acknowledged. */

@@ -28,12 +28,14 @@ static bool has_only_saga_steps(const struct txn *t)
 
 const char *txn_name_kind(const struct txn *t)
 {
+    if (t->process.is_process)
+        return "PROCESS";
     return txn_mode_name(has_only_saga_steps(t) ? TXN_MODE_SAGA : t->mode);
 }
 
 uint32_t txn_count_head_pairs(const struct txn *t)
 {
-    return 19u + RETRY_PAIRS + has_only_saga_steps(t);
+    return 19u + RETRY_PAIRS + has_only_saga_steps(t) + t->process.is_process;
 }
 
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,
@@ -61,6 +63,8 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
     codec_pair_text(out, "lastError", text_cut(t->error, text_max));
     if (has_only_saga_steps(t))
         codec_pair_bool(out, "sagaSteps", true);
+    if (t->process.is_process)
+        codec_pair_bool(out, "process", true);
 }
 
 static size_t plan_size(const struct branch_plan *p)

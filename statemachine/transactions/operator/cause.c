@@ -12,7 +12,7 @@
 
 #define DETAIL_BYTES_MAX 512u
 /* An application words its errors freely.  Matched by these patterns, parts of them would reach viewers. */
-constexpr size_t REASONS_ONLY = 5;
+constexpr size_t REASONS_ONLY = 6;
 
 enum part { PART_OP, PART_ACTION, PART_BRANCH, PART_BY, PART_XID, PART_DETAIL, PART_IGNORED, PART_NR };
 
@@ -34,6 +34,7 @@ static const struct {
     {"OPERATOR", "%a by %w: %d"},
     {"STEP_FAILED", "step %b: %d"},
     {"STEP_FAILED", "try %b: %d"},
+    {"PROCESS_FAILED", "the process has failed: %d"},
     {"RETRY_LIMIT", "retry limit %_ reached"},
     {"RETRY_LIMIT", "RetryCount is greater than RetryLimit%_"},
     {"TIMEOUT", "timeout"},
@@ -49,12 +50,14 @@ static const struct {
     {"PARENT_ROLLED_BACK", "the transaction around it rolled back"},
     {"PARENT_COMMITTED", "the transaction around it committed without its vote"},
     {"CHILD_ROLLED_BACK", "the nested transaction %x ran steps and rolled back"},
+    {"PROCESS_ROLLED_BACK", "its process rolled back"},
     {"AWAITED_LOST", "waitFor: that transaction is unknown or was stopped"},
     {"AWAITED_ROLLED_BACK", "waitFor: that transaction has rolled back"},
     /* errors of calls */
     {"AWAITED_OPEN", "waitFor: that transaction has not ended"},
     {"NO_ACKNOWLEDGEMENT", "no acknowledgement within %_"},
     {"ACKNOWLEDGED_FAILURE", "acknowledged as failed"},
+    {"PROCESS_IDLE", "the process has not moved in its last run"},
     {"CALL_TIMEOUT", "Operation timed out after %_"},
     {"UNREACHABLE", "Connection timed out after %_"},
     {"UNREACHABLE", "Failed to connect to %_"},
@@ -73,6 +76,9 @@ static const struct {
     {"UNCONFIRMED", "the evidence did not confirm an operator's action: %d"},
     {"OUTCOME_OF_BRANCH", "the outcome is that of the branch %b"},
     {"OUTCOME_OF_CHILD", "the outcome is that of the nested transaction %x"},
+    {"OUTCOME_OF_CALL", "the process has a call with a heuristic or unverified outcome"},
+    {"SIGNAL_UNUSED", "the process has neither used nor undone the signal %d"},
+    {"CANCELLED_LATE", "the process has been cancelled by an outbox row, too late to roll back"},
     {"RESTORED", "unfinished at a restore: %_"},
     {"NOT_UNDOABLE", "a branch has written to a table without transactions%_"},
     {"TRY_INTERRUPTED", "a try was interrupted, and may have left a write%_"},
