@@ -2,7 +2,7 @@
 add_executable(assentctl main.c audit.c help.c commands.c status.c unassigned.c events.c follow.c acts.c operate.c own.c
     namespaces.c quota.c identity.c login.c local/local.c local/local_certs.c local/local_nodes.c local/local_ports.c
     local/local_start.c local/process.c local/ports.c outbox.c waits.c bulk.c restore.c restore_changes.c
-    actions.c story.c transaction.c request.c
+    actions.c process_view.c story.c transaction.c request.c
     move/check.c move/move.c move/mover.c move/settings.c move/transfer.c
     dtm_import.c participant/calls.c participant/checks.c participant/participant.c participant/state.c
     archive.c arguments.c business.c cluster.c faults.c fields.c resource.c api.c piece.c show.c cert.c certificate.c key.c)

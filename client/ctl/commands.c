@@ -116,7 +116,8 @@ const struct ctl_command commands_table[] = {
      .fields = "status outcome mode kind businessType businessKey owner prefix text errorText failing fromUs "
                "toUs olderThanMs overdueMs waitingFor step resource order archive " PAGE,
      .more = "prefix matches the start of the xid or of the business key, and text a part of the reason or "
-             "of the last error. kind=SAGA also finds sagas of declared steps, whose mode is TCC. "
+             "of the last error. kind=SAGA also finds sagas of declared steps, whose mode is TCC, "
+             "and kind=PROCESS finds processes. "
              "--all-namespaces, or -A, lists the first page of each namespace that you may see.",
      .query = QUERY_TXN_LIST, .options = "all-namespaces"},
     {"txn", "show", "GET", BASE "/transaction/{xid}", "xid",
@@ -469,6 +470,16 @@ const struct ctl_command commands_table[] = {
      "record a step's result: SUCCEEDED or FAILED", .command = COMMAND_WORKFLOW_STEP},
     {"workflow", "end", "POST", BASE "/transaction/workflow/end", "xid status result?",
      "end a workflow: SUCCEEDED or FAILED", .fields = "reason", .command = COMMAND_WORKFLOW_END},
+    {"process", "signal", "POST", BASE "/process/signal", "xid name value?", "send a signal to a process",
+     .fields = "id", .command = COMMAND_PROCESS_SIGNAL, .audited = true,
+     .more = "VALUE is JSON. Signals with the same name and id count once. 'txn list kind=PROCESS' finds "
+             "processes, and 'txn show' has their calls, waits and signals.",
+     .example = "trip-7 approval true --reason \"approved by phone\""},
+    {"process", "cancel", "POST", BASE "/process/cancel", "xid", "cancel a process, which undoes it",
+     .command = COMMAND_PROCESS_CANCEL, .audited = true,
+     .more = "'txn back XID --dry-run' lists the calls that would follow."},
+    {"process", "retry", .synopsis = "XID", .says = "run a process now, instead of after its back-off",
+     .run = act_main, .options = "by= reason= dry-run", .operands_max = 1, .query = QUERY_TXN_LIST},
     {"freeze", "list", "GET", BASE "/freezes", "prefix?", "list locked resources; a freeze is a lock",
      .columns = "resource mode holders waiters", .fields = PAGE, .query = QUERY_FREEZE_LIST},
     {"freeze", "take", "POST", BASE "/freeze", "xid resource mode?",

@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+#include "assent/limits.h"
 
 constexpr int TIME_COLUMNS = 26;
 
@@ -96,14 +99,17 @@ static const char *name_branch(struct story *s, struct piece branch)
     return step[0] != '\0' ? step : read_text(s->texts, branch, "branch");
 }
 
-static void add_steps(struct story *s, struct piece txn)
+/* `call` is the name of the process's call that `txn` is; else it is empty. */
+static void add_steps(struct story *s, struct piece txn, const char *call)
 {
     struct piece branches = piece_enter(piece_member(txn, "branches")), key, branch, event;
     while (piece_next(&branches, &key, &branch)) {
         const struct piece story = piece_member(branch, "story");
         const json_int_t finished_us = read_number(s->texts, branch, "finishedUs");
         const bool is_marker = piece_member(branch, "step").size == strlen("\"\"");
-        const char *name = name_branch(s, branch);
+        char name[2 * ASSENT_NAME_BYTES_MAX + 8];
+        (void)snprintf(name, sizeof name, "%s%s%s", call, call[0] != '\0' ? " > " : "",
+                       name_branch(s, branch));
         if (story.size == 0 && finished_us > 0 && !is_marker)
             add_line(s, finished_us, 1, name, read_text(s->texts, branch, "status"), "");
         for (struct piece events = piece_enter(story); piece_next(&events, &key, &event);)
@@ -141,6 +147,54 @@ static void add_timeline(struct story *s, struct piece txn)
     }
 }
 
+/* The journal has milliseconds, so an entry follows the steps of its millisecond. */
+static json_int_t read_journal_time(struct story *s, struct piece row)
+{
+    return MIN(MAX(read_number(s->texts, row, "atMs"), 0), LLONG_MAX / 2000) * 1000 + 999;
+}
+
+static void add_entry(struct story *s, struct piece entry)
+{
+    static const struct {
+        const char *kind, *outcome, *subject, *phrase;
+    } phrases[] = {
+        {"call", "result", "the call ", "has returned"},
+        {"call", "refusal", "the call ", "was refused"},
+        {"call", "failure", "the call ", "has failed"},
+        {"wait", "signal", "the wait for ", "got its signal"},
+        {"wait", "timeout", "the wait for ", "timed out"},
+        {"sleep", "timeout", "a sleep", "has ended"},
+    };
+    const bool is_refused = strcmp(read_text(s->texts, entry, "refused"), "true") == 0;
+    const char *kind = read_text(s->texts, entry, "kind");
+    const char *outcome = is_refused ? "refusal" : read_text(s->texts, entry, "outcome");
+    char subject[ASSENT_NAME_BYTES_MAX + 16];
+    for (size_t i = 0; i < sizeof phrases / sizeof phrases[0]; i++) {
+        if (strcmp(phrases[i].kind, kind) != 0 || strcmp(phrases[i].outcome, outcome) != 0)
+            continue;
+        (void)snprintf(subject, sizeof subject, "%s%s", phrases[i].subject,
+                       read_text(s->texts, entry, "name"));
+        add_line(s, read_journal_time(s, entry), -1, subject, phrases[i].phrase,
+                 read_text(s->texts, entry, "message"));
+    }
+}
+
+static void add_process(struct story *s, const struct process_view *process)
+{
+    struct piece key, row;
+    char subject[ASSENT_NAME_BYTES_MAX + 16];
+    for (size_t i = 0; i < process->calls_n; i++)
+        add_steps(s, process->calls[i].txn.shown, read_text(s->texts, process->calls[i].entry, "name"));
+    for (struct piece rest = piece_enter(piece_member(process->shown, "journal"));
+         piece_next(&rest, &key, &row);)
+        add_entry(s, row);
+    for (struct piece rest = piece_enter(piece_member(process->shown, "signals"));
+         piece_next(&rest, &key, &row);) {
+        (void)snprintf(subject, sizeof subject, "the signal %s", read_text(s->texts, row, "name"));
+        add_line(s, read_journal_time(s, row), -2, subject, "arrived", "");
+    }
+}
+
 static int compare_lines(const void *first, const void *second)
 {
     const struct line *a = first, *b = second;
@@ -151,11 +205,12 @@ static int compare_lines(const void *first, const void *second)
     return (a->position > b->position) - (a->position < b->position);
 }
 
-void story_show(struct piece txn)
+void story_show(struct piece txn, const struct process_view *process)
 {
     struct story s = {.texts = json_array()};
     add_timeline(&s, txn);
-    add_steps(&s, txn);
+    add_steps(&s, txn, "");
+    add_process(&s, process);
     if (s.n > 0) {
         qsort(s.lines, s.n, sizeof *s.lines, compare_lines);
         (void)puts("\nwhat happened");

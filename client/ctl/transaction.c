@@ -3,6 +3,7 @@
  * The response is read as text, because parsing it would change the numbers in payloads and results. */
 #include "client/ctl/transaction.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,12 +30,15 @@ static bool is_empty(struct piece value)
            is_written_as(value, "0") || is_written_as(value, "[]");
 }
 
-static void show_json_with_members(struct piece shown, const json_t *waits, const json_t *report)
+static void show_json_with_members(struct piece shown, const json_t *waits, const json_t *report,
+                                   struct piece process)
 {
     json_t *members = json_pack("{sO* sO*}", "waits", waits, "report", report);
     char *added = json_dumps(members, JSON_COMPACT), *text;
-    const int size = asprintf(&text, "%.*s%s%s", (int)shown.size - 1, shown.at,
-                              json_object_size(members) > 0 ? "," : "", added + 1);
+    const int size =
+        asprintf(&text, "%.*s%s%.*s%s%s", (int)shown.size - 1, shown.at,
+                 process.size > 0 ? ",\"progress\":" : "", (int)process.size,
+                 process.size > 0 ? process.at : "", json_object_size(members) > 0 ? "," : "", added + 1);
     if (size < 0)
         abort();
     show_piece_json(piece_of(text, (size_t)size), false);
@@ -58,10 +62,12 @@ static void show_head(struct piece txn)
         if (!is_empty(piece_member(txn, names[i])))
             width = MAX(width, (int)strlen(names[i]));
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        static const char steps[] = "\"saga of declared steps\"";
+        static const char steps[] = "\"saga of declared steps\"", process[] = "\"process\"";
         struct piece value = piece_member(txn, names[i]);
         if (strcmp(names[i], "mode") == 0 && piece_member(txn, "sagaSteps").size > 0)
             value = piece_of(steps, strlen(steps));
+        if (strcmp(names[i], "mode") == 0 && piece_member(txn, "process").size > 0)
+            value = piece_of(process, strlen(process));
         if (!is_empty(value))
             show_field(names[i], width, value);
     }
@@ -149,6 +155,38 @@ static void show_branches(struct piece txn, const json_t *report)
         show_branch_texts(row, report);
 }
 
+/* ---- processes ---- */
+
+static void show_open_position(struct piece open)
+{
+    static const char *const names[] = {"kind", "name", "xid", "attempts"};
+    static const char *const times[][2] = {{"untilMs", "until"}, {"nextAttemptMs", "next attempt"}};
+    constexpr int width = sizeof "next attempt" - 1;
+    if (open.size > 0)
+        (void)puts("\nopen position");
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (!is_empty(piece_member(open, names[i])))
+            show_field(names[i], width, piece_member(open, names[i]));
+    for (size_t i = 0; i < sizeof times / sizeof times[0]; i++) {
+        char time[SHOW_TIME_BYTES];
+        size_t size;
+        char *digits = piece_text(piece_member(open, times[i][0]), &size);
+        const long long ms = strtoll(digits, NULL, 10);
+        if (ms > 0 && ms < LLONG_MAX / 1000)
+            show_labelled(times[i][1], width, show_format_time(ms * 1000, time));
+        free(digits);
+    }
+}
+
+static void show_process(struct piece process)
+{
+    static const char *const of_journal[] = {"kind", "name", "outcome", "xid", "value", NULL};
+    static const char *const of_signals[] = {"name", "state", "value", NULL};
+    show_table("journal", piece_member(process, "journal"), of_journal);
+    show_table("signals", piece_member(process, "signals"), of_signals);
+    show_open_position(piece_member(process, "current"));
+}
+
 /* ---- the report ---- */
 
 static void show_pending_calls(const json_t *report)
@@ -205,16 +243,20 @@ enum exit_code transaction_show(const struct ctl *ctl, const struct answer *a)
     if (a->code != EXIT_DONE || !piece_is(a->shown, '{'))
         return show_answer(ctl, a, NULL);
     json_t *waits = waits_fetch_own(ctl, a->shown), *report = fetch_report(ctl, a->shown);
+    struct process_view process;
+    process_view_fetch(ctl, a->shown, &process);
     if (ctl->json) {
-        show_json_with_members(a->shown, waits, report);
+        show_json_with_members(a->shown, waits, report, process.shown);
     } else {
         show_head(a->shown);
         explain_outcome(piece_member(a->shown, "outcome"));
-        story_show(a->shown);
+        story_show(a->shown, &process);
+        show_process(process.shown);
         show_branches(a->shown, report);
         waits_show_own(waits);
         show_report(report);
     }
+    process_view_close(&process);
     json_decref(report);
     json_decref(waits);
     return EXIT_DONE;

@@ -63,6 +63,8 @@ void waits_add_reasons(const struct ctl *ctl, json_t *rows)
             (void)json_object_set(row, "waitingFor", reason);
         if (!ctl->json && json_is_true(json_object_get(row, "sagaSteps")))
             (void)json_object_set_new(row, "mode", json_string("STEPS"));
+        if (!ctl->json && json_is_true(json_object_get(row, "process")))
+            (void)json_object_set_new(row, "mode", json_string("PROCESS"));
     }
     json_decref(waits);
     json_decref(reasons);
