@@ -7,7 +7,6 @@ With CONSOLE_SCREENSHOTS=FOLDER the tests save screenshots there.
 Three nodes, two banks and the browser run in a network namespace with loopback only, and are stopped at the end.
 """
 import os
-import shutil
 import subprocess
 import sys
 import time
@@ -17,12 +16,14 @@ from selenium.webdriver.common.keys import Keys
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from isolation import isolate_network  # noqa: E402
+from nodes import Cluster  # noqa: E402
+import actions  # noqa: E402
 import operations  # noqa: E402
 import pages  # noqa: E402
+import process_pages  # noqa: E402
 import reports  # noqa: E402
-from world import World  # noqa: E402
-
-NEEDED = "apt-get install chromium chromium-driver"
+import stories  # noqa: E402
+from world import World, require_browser  # noqa: E402
 
 
 def stuck_order(w: World, name: str) -> None:
@@ -172,6 +173,7 @@ def who_logs_in_may_do_what_the_role_allows(w: World) -> None:
         w.type("input[name=token]", w.cluster.token + Keys.ENTER)
         w.click("button", "Add an identity")
         w.type("dialog input[name=identity]", "vera")
+        w.select("role", "viewer")
         w.type("dialog input[name=reason]", "she looks after orders")
         w.click("dialog button", "Save")
         token = w.text("#token", "assent-").text
@@ -331,16 +333,14 @@ TESTS = [
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
     transactions_in_doubt_are_announced_and_settled, the_space_time_diagram_follows_the_vector_clocks,
     a_result_and_a_stack_trace_are_shown, a_blocked_ordering_key_leads_to_its_first_message, *pages.TESTS,
-    *operations.TESTS, *reports.TESTS,
+    *operations.TESTS, *reports.TESTS, *stories.TESTS, *process_pages.TESTS, *actions.TESTS,
 ]
 
 
 def main() -> int:
-    if not shutil.which("chromium") or not shutil.which("chromedriver"):
-        print(f"SKIPPED: the console is not tried in a browser, which is missing: {NEEDED}")
-        return 77
+    require_browser()
     isolate_network()
-    world = World(os.path.abspath(sys.argv[1]))
+    world = World(Cluster(sys.argv[1], 3))
     try:
         for test in TESTS:
             if len(sys.argv) > 2 and not any(part in test.__name__ for part in sys.argv[2:]):

@@ -11,7 +11,8 @@ from processes import free_ports
 from world import World
 
 WHY = {"by": "ann", "reason": "a test"}
-UNTRANSLATED = r"\b(wait|tx|many|override|ordering|step|need|filter|act|cause|op|why)\.[a-zA-Z]|\{n"
+UNTRANSLATED = (r"\b(wait|tx|many|override|ordering|step|need|filter|act|cause|op|why|story|time|closed|process|refusal)"
+                r"\.[a-zA-Z]|\{n")
 
 
 @contextlib.contextmanager

@@ -15,7 +15,7 @@ from typing import Any
 
 from databases import Postgres
 from processes import free_ports
-from proxy import run_proxy
+from reverse_proxy import run_proxy
 from world import World
 
 ENTER = "\ue007"
@@ -126,11 +126,11 @@ def trouble_in_another_namespace_is_announced_and_reached(w: World) -> None:
         w.save_screenshot("namespaces")
         assert [row["namespace"] for row in download_csv(w)] == ["", EVIL, SHOP]
         w.click(".namespaces a", SHOP)
-        w.text(".need", "failed once")
+        w.text(".need", "Action of pay has failed")
         w.text(".figure", "1\npending calls")
         w.click(".need", "order-2")
         w.text(".note", "has failed 1 time;")
-        w.text(".story", "Call 1")  # by the event stream
+        w.text(".recent-calls", "Call 1")  # by the event stream
         w.save_screenshot("failed-once")
         link = w.browser.current_url
         w.browser.execute_script("history.go(-2)")
@@ -316,7 +316,7 @@ def the_warnings_of_a_node_are_translated(w: World) -> None:
         w.browser.execute_script("location.hash = '#/cluster'")
         w.text(".note", "磁盘剩余空间")
         shown = w.browser.execute_script(
-            "return import(new URL('text.js', location)).then(m => arguments[0].map(m.translateWarning))", [*texts, "unknown"])
+            "return import(new URL('text.js', location)).then(m => arguments[0].map(m.translateSentence))", [*texts, "unknown"])
         assert len(texts) > 10 and [text for text in shown if text.isascii()] == ["unknown"], shown
         w.select("language", "en")
 
@@ -474,8 +474,8 @@ def an_incident_is_found_and_explained(w: World) -> None:
         w.save_screenshot("overview")
         w.click("a", "Show the list")
         w.text(".tabs [aria-current]", "Needs attention")
-        w.text(".end", "2 in total")
-        assert w.read_texts(".tx b") == ["stuck", "order-2"] and "HTTP 404" in w.read_texts(".tx-why")[0]
+        w.text(".end", "3 in total")
+        assert w.read_texts(".tx b") == ["stuck", "order-2", "order-1"] and "HTTP 404" in w.read_texts(".tx-why")[0]
         w.save_screenshot("attention")
         w.click(".nav a", "Databases")
         w.text("[data-key=up] .db-health .good", "")

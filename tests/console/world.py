@@ -19,11 +19,19 @@ EXTRA_RENDERERS = ("SpareRendererForSitePerProcess", "BackForwardCache", "Proact
                    "PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIReloadButton")
 
 
+def require_browser() -> None:
+    """Ends the program as a skipped test without one."""
+    if not shutil.which("chromium") or not shutil.which("chromedriver"):
+        print("SKIPPED: the console is not tried in a browser, which is missing: apt-get install chromium chromium-driver")
+        sys.exit(77)
+
+
 class World:
     """Nodes, banks, and a browser that looks at them."""
 
-    def __init__(self, build: str) -> None:
-        self.cluster = Cluster(build, 3)
+    def __init__(self, cluster: Cluster) -> None:
+        """Starts and closes the cluster."""
+        self.cluster = cluster
         try:
             self.start()
         except BaseException:

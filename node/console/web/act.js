@@ -1,6 +1,6 @@
 /* What operators do to one transaction.  Each dialog shows the server's preview of the action, and wants a reason. */
-import { send, session } from "./api.js";
-import { h } from "./dom.js";
+import { Refusal, send, session } from "./api.js";
+import { fill, h } from "./dom.js";
 import { who } from "./me.js";
 import { Override } from "./override.js";
 import { ask, badge, field, isSealed, nameBranch, permit, pretty, say, sentence } from "./parts.js";
@@ -11,17 +11,23 @@ import { drawWaits } from "./waits.js";
 /** The API has these as the `decision` of the action `settle`. */
 export const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
 const HARMLESS = new Set(["retry", "resume", "pause", "reviewed"]);
+/** These are right whatever has happened since their preview.  All others name its `state`. */
+export const UNCONDITIONAL = new Set(["retry", "resume", "pause"]);
 
 /**
  * The key of an action's texts.
- * @param {any} tx with its `report`
+ * @param {{decidedBy: string, process?: boolean}} tx
  * @param {string} action
  * @param {true} [unasked]
  */
-function nameAction(tx, action, unasked) {
-    if (action !== "back" || tx.report.decidedBy !== "CALLER") return `act.${action}`;
+export function nameAction(tx, action, unasked) {
+    if (action === "back" && tx.process) return "act.back.process";
+    if (action !== "back" || tx.decidedBy !== "CALLER") return `act.${action}`;
     return unasked ? "act.back.unasked" : "act.back.caller";
 }
+
+/** Of a text that must be given: spaces alone are none. */
+const FILLED = { required: true, pattern: ".*\\S.*", title: t("act.blank") };
 
 /** Who and why, for the record.  A cluster with logins records the user's identity. */
 export function record() {
@@ -34,7 +40,7 @@ export function record() {
                   t("act.by"),
                   h("input", {
                       name: "by",
-                      required: true,
+                      ...FILLED,
                       maxlength: 128,
                       value: session.name,
                       autocomplete: "name",
@@ -44,7 +50,7 @@ export function record() {
             t("act.reason"),
             h("input", {
                 name: "reason",
-                required: true,
+                ...FILLED,
                 maxlength: 1000,
                 placeholder: t("act.reason.hint"),
                 autofocus: session.name !== "",
@@ -84,7 +90,7 @@ const drawCalls = (tx, { calls, complete, status }) =>
     );
 
 /** @param {any} tx @param {any} preview */
-const drawWarning = (tx, { outcome, warning }) =>
+export const drawWarning = (tx, { outcome, warning }) =>
     outcome &&
     h(
         "div",
@@ -107,20 +113,63 @@ function drawPreview(tx, preview) {
 }
 
 /**
- * The server's current preview.  Without one, the user has been told why, and the page is loaded again.
+ * The server's current preview, with the `state` and the decider that it is of; null if the action is not allowed.
  * @param {any} tx
  * @param {{action: string, branch?: string, override?: true}} only
- * @param {() => void} done
  */
-async function readPreview(tx, only, done) {
-    try {
-        const preview = (await readReport(tx.xid, only)).actions[0];
-        if (preview === undefined) throw new Error(t("act.changed"));
-        return document.querySelector("dialog") ? null : preview; /* after a double click */
-    } catch (error) {
-        say(sentence(error), true);
-        done();
-        return null;
+async function readPreview(tx, only) {
+    const { actions, state, decidedBy } = await readReport(tx.xid, only);
+    return actions.length > 0 ? { ...actions[0], state, decidedBy } : null;
+}
+
+/**
+ * A preview in a dialog.  The server refuses the action if the transaction has changed since, and the dialog
+ * then shows the new preview.
+ */
+class Previewed {
+    /**
+     * @param {any} tx
+     * @param {{action: string, branch?: string, override?: true}} only
+     * @param {(preview: any) => import("./dom.js").Child} draw
+     * @param {() => void} done loads the page again
+     */
+    constructor(tx, only, draw, done) {
+        this.read = async () => {
+            const preview = await readPreview(tx, only);
+            fill(this.node, [preview && draw(preview)]);
+            if (preview === null) throw new Error(t("act.changed"));
+            return (this.preview = preview);
+        };
+        this.done = done;
+        this.node = h("div", { class: "stack" });
+        /** @type {any} */
+        this.preview = null;
+    }
+
+    /** False: no dialog is to open.  The user has been told why, or has left the page, or has clicked twice. */
+    async open() {
+        const page = location.hash;
+        try {
+            await this.read();
+            return location.hash === page && !document.querySelector("dialog");
+        } catch (error) {
+            say(sentence(error), true);
+            this.done();
+            return false;
+        }
+    }
+
+    /** @param {(state: string | undefined) => Promise<unknown>} act */
+    async confirm(act) {
+        const { action, state } = this.preview;
+        try {
+            await act(UNCONDITIONAL.has(action) ? undefined : state);
+        } catch (error) {
+            const hasChanged = error instanceof Refusal && error.status === 409 && (await this.read()).state !== state;
+            throw hasChanged ? new Error(t("act.outdated")) : error;
+        } finally {
+            this.done();
+        }
     }
 }
 
@@ -132,27 +181,26 @@ async function readPreview(tx, only, done) {
  * @param {true} [unasked] of `back`: without asking the caller
  */
 async function confirmAction(tx, action, call, done, unasked) {
-    const preview = await readPreview(tx, { action, branch: call?.branch, override: unasked }, done);
-    if (preview === null) return;
-    const name = call && isOfWhole(call) ? "act.skip.query" : nameAction(tx, action, unasked),
+    /** @param {any} preview */
+    const getName = (preview) => (call && isOfWhole(call) ? "act.skip.query" : nameAction({ ...tx, ...preview }, action, unasked));
+    /** @param {any} preview */
+    const draw = (preview) => [h("p", null, t(`${getName(preview)}.what`)), drawPreview(tx, preview)];
+    const shown = new Previewed(tx, { action, branch: call?.branch, override: unasked }, draw, done);
+    if (!(await shown.open())) return;
+    const name = getName(shown.preview),
         decision = DECISIONS.includes(action) ? action : undefined;
-    const subject = call && !isOfWhole(call) ? nameBranch(tx, call.branch) : tx.businessKey || tx.xid;
+    const subject = call && !isOfWhole(call) && !tx.process ? nameBranch(tx, call.branch) : tx.businessKey || tx.xid;
     const override = new Override();
     ask({
         title: t("act.title", { act: t(name), subject }),
-        body: [
-            h("p", null, t(`${name}.what`)),
-            drawPreview(tx, preview),
-            preview.hasEffect && [record(), override.node],
-        ],
+        body: [shown.node, shown.preview.hasEffect && [record(), override.node]],
         verb: t(name),
         danger: !HARMLESS.has(action),
-        blocked: !preview.hasEffect,
+        blocked: !shown.preview.hasEffect,
         act: async (fields) => {
             session.name = fields.by;
             const request = { ...fields, decision, branch: call?.branch, override: unasked };
-            await override.send(tx.xid, decision ? "settle" : action, request);
-            done();
+            await shown.confirm((state) => override.send(tx.xid, decision ? "settle" : action, { ...request, state }));
             return t("act.done", { act: t(name) });
         },
     });
@@ -165,8 +213,8 @@ async function confirmAction(tx, action, call, done, unasked) {
  * @param {() => void} done
  */
 async function correct(tx, { branch, url }, done) {
-    const preview = await readPreview(tx, { action: "correct", branch }, done);
-    if (preview === null) return;
+    const shown = new Previewed(tx, { action: "correct", branch }, (preview) => drawWarning(tx, preview), done);
+    if (!(await shown.open())) return;
     const b = tx.branches.find((/** @type {any} */ other) => other.branch === branch);
     const payload = b.payload === null || b.payload === undefined || isSealed(b.payload) ? "" : pretty(b.payload);
     const resumes = tx.report.actions.some((/** @type {any} */ a) => a.action === "resume");
@@ -184,7 +232,7 @@ async function correct(tx, { branch, url }, done) {
                 h("textarea", { name: "payload", rows: 7, value: payload, spellcheck: "false" }),
                 t("act.correct.what"),
             ),
-            drawWarning(tx, preview),
+            shown.node,
             record(),
         ],
         act: async ({ by, reason, url: newUrl, payload: text }) => {
@@ -193,14 +241,15 @@ async function correct(tx, { branch, url }, done) {
             if (changed) JSON.parse(text); /* a sentence about what is wrong with it */
             if (!changed && newUrl === url) throw new Error(t("act.correct.same"));
             const path = `/transaction/${encodeURIComponent(tx.xid)}`;
-            await send(
-                "POST",
-                `${path}/correct`,
-                { by, reason, branch, url: newUrl === url ? undefined : newUrl },
-                changed ? { payload: text } : {},
+            await shown.confirm((state) =>
+                send(
+                    "POST",
+                    `${path}/correct`,
+                    { by, reason, branch, url: newUrl === url ? undefined : newUrl, state },
+                    changed ? { payload: text } : {},
+                ),
             );
-            if (resumes) await send("POST", `${path}/resume`, { by, reason });
-            done();
+            if (resumes) await send("POST", `${path}/resume`, { by, reason }).finally(done);
             return t("act.done", { act: t("act.correct") });
         },
     });
@@ -234,7 +283,7 @@ export const drawCallButtons = (tx, call, done) =>
  */
 function drawButton(tx, { action, hasEffect }, done, unasked) {
     const isLikely = action === "retry" && hasEffect && (tx.status === "SUSPENDED" || tx.failures > 0);
-    const name = nameAction(tx, action, unasked);
+    const name = nameAction({ ...tx, ...tx.report }, action, unasked);
     return h(
         "button",
         {

@@ -40,6 +40,13 @@ export const session = {
     set namespace(v) {
         store("assent.namespace", v);
     },
+    /* the page that the last user was on when their token ceased to be valid */
+    get interrupted() {
+        return sessionStorage.getItem("assent.interrupted" + SCOPE) ?? "";
+    },
+    set interrupted(v) {
+        store("assent.interrupted", v);
+    },
     /* for the record of what operators do */
     get name() {
         return localStorage.getItem("assent.name") ?? "";

@@ -1,7 +1,7 @@
 /* The frame: navigation, finding an order, who is logged in, and which page the address means. */
 import { heard, pause, session } from "./api.js";
 import { fill, h } from "./dom.js";
-import { choice, every, linkTo, say, sentence } from "./parts.js";
+import { choice, closeDialogs, every, link, linkTo, say, sentence } from "./parts.js";
 import { language, setZone, speak, t, usesUtc } from "./text.js";
 import { getAvailable } from "./archive.js";
 import { audit } from "./audit.js";
@@ -9,12 +9,12 @@ import { catalogue } from "./catalogue.js";
 import { clocks } from "./clocks.js";
 import { cluster } from "./cluster.js";
 import { databases } from "./databases.js";
-import { drawBanner, drawLeaderBadge, health, refreshHealth, subscribe } from "./health.js";
+import { drawBanner, drawClosedBanner, drawLeaderBadge, health, refreshHealth, subscribe } from "./health.js";
 import { identities } from "./identities.js";
 import { locks } from "./locks.js";
-import { login } from "./login.js";
+import { logOut, login } from "./login.js";
 import { learn, mayAll, role, who } from "./me.js";
-import { linkInto, listTroubledOthers, nameNamespace, namespaces, refreshSummaries, summaries } from "./namespaces.js";
+import { listTroubledOthers, nameNamespace, namespaces, refreshSummaries, summaries } from "./namespaces.js";
 import { overview } from "./overview.js";
 import { participants } from "./participants.js";
 import { play } from "./play.js";
@@ -61,7 +61,9 @@ const roles = { databases: "operator", identities: "admin" };
  */
 const others = { transaction, login };
 
-const view = h("main", { class: "page", id: "page", tabindex: "-1" });
+/** Disables the controls of a page while its node does not respond. */
+const controls = h("fieldset", { class: "controls" });
+const view = h("main", { class: "page", id: "page", tabindex: "-1" }, controls);
 const banner = h("div", { role: "status" });
 const state = h("div", { class: "state" });
 const nav = h("ul");
@@ -77,7 +79,7 @@ const namespaceInput = h("input", {
     spellcheck: "false",
     onchange: () => {
         const page = at === "transaction" ? "transactions" : at === "login" ? "overview" : at;
-        location.hash = linkInto(namespaceInput.value.trim(), page);
+        location.hash = link(page, {}, namespaceInput.value.trim());
     },
 });
 const side = h(
@@ -156,7 +158,7 @@ function drawNav() {
                 null,
                 h(
                     "a",
-                    { href: `#/${name}`, "aria-current": name === here && "page" },
+                    { href: link(name), "aria-current": name === here && "page" },
                     t(`nav.${name}`),
                     drawCount(name),
                 ),
@@ -176,20 +178,7 @@ function drawNav() {
                 { class: "wrap grow" },
                 t("me.role", { name: me.name, role: t(`role.${role() || "none"}`) }),
             ),
-        session.token !== "" &&
-            h(
-                "button",
-                {
-                    class: "small-act",
-                    onclick: () => {
-                        session.token = "";
-                        session.namespace = "";
-                        location.hash = "#/login";
-                        location.reload(); /* nothing that this user has read stays in memory */
-                    },
-                },
-                t("logout"),
-            ),
+        session.token !== "" && h("button", { class: "small-act", onclick: () => logOut() }, t("logout")),
     ]);
 }
 
@@ -202,11 +191,10 @@ async function find(what) {
     const filter = { scope: "all", businessKey: what };
     const page = await new Search(filter, 2).read();
     const found = page.transactions;
-    if (found.length === 1 && !page.more && !page.archiveError)
-        return `${linkTo(found[0].xid)}?${new URLSearchParams({ namespace: found[0].namespace })}`;
-    if (found.length > 0) return `#/transactions?${new URLSearchParams(filter)}`;
+    if (found.length === 1 && !page.more && !page.archiveError) return linkTo(found[0].xid, found[0].namespace);
+    if (found.length > 0) return link("transactions", filter);
     const known = await getAvailable(`/transaction/status/${encodeURIComponent(what)}`).catch(() => null);
-    return known ? linkTo(what) : `#/transactions?${new URLSearchParams({ scope: "all", prefix: what })}`;
+    return known ? linkTo(what) : link("transactions", { scope: "all", prefix: what });
 }
 
 function top() {
@@ -260,10 +248,10 @@ function top() {
 
 function drawFrame() {
     const shown = at !== "login";
-    fill(banner, [shown && drawBanner()]);
+    fill(banner, shown ? [drawClosedBanner(), drawBanner()] : []);
     const namespace = h(
         "a",
-        { href: "#/namespaces", class: "badge bare namespace", title: t("ns.name") },
+        { href: link("namespaces"), class: "badge bare namespace", title: t("ns.name") },
         h("span", { class: "cut" }, nameNamespace(session.namespace)),
     );
     fill(state, shown ? [namespace, drawLeaderBadge()] : []);
@@ -272,12 +260,14 @@ function drawFrame() {
         "stale",
         shown && health.trouble !== "" && (health.trouble === "node" || at !== "cluster"),
     );
+    controls.disabled = shown && health.trouble === "node";
     drawNav();
 }
 
 heard.login = () => {
-    if (!location.hash.startsWith("#/login"))
-        location.hash = `#/login?to=${encodeURIComponent(location.hash)}`;
+    if (location.hash.startsWith("#/login")) return;
+    if (session.token !== "") logOut(location.hash);
+    else location.hash = `#/login?to=${encodeURIComponent(location.hash)}`;
 };
 
 async function look() {
@@ -294,30 +284,43 @@ async function look() {
 const isNamespace = (name) => new TextEncoder().encode(name).length <= 47 && !/[\x00-\x1f\x7f]/.test(name);
 
 /**
- * Select the namespace that the address or its history entry names, and write it into both, so that links
- * and the Back button lead to the same data.  Returns whether it has changed.
+ * Select the namespace that the address names.  Without one, a transaction is that of the default namespace, and
+ * another page keeps the selection.  The address then names it, so that its copy and the Back button lead to
+ * the same data.  Returns whether the selection has changed.
  * @param {string} path
  * @param {URLSearchParams} params
  */
 function selectNamespace(path, params) {
     const before = session.namespace;
-    let name = params.get("namespace") ?? history.state?.namespace ?? before;
+    let name = params.get("namespace") ?? (path.startsWith("transaction/") ? "" : before);
     if (!params.has("namespace") && role(name) === "") name = who()?.grants[0]?.namespace ?? name;
     if (!isNamespace(name)) {
         say(t("ns.invalid"), true);
         name = before;
     }
     namespaceInput.value = session.namespace = name;
-    name === "" ? params.delete("namespace") : params.set("namespace", name);
-    history.replaceState({ namespace: name }, "", `#/${path}${String(params) && `?${params}`}`);
+    if (who() !== null) /* before, it is not known whether the user has a role there */
+        history.replaceState(null, "", link(path, { ...Object.fromEntries(params), namespace: "" }));
     return name !== before;
+}
+
+/**
+ * What somebody has typed into the address may not be encoded.
+ * @param {string} text
+ */
+function decodePath(text) {
+    try {
+        return decodeURIComponent(text);
+    } catch {
+        return text;
+    }
 }
 
 function route() {
     const [path, search] = location.hash.replace(/^#\/?/, "").split("?");
     const [name, ...rest] = path.split("/");
     const params = new URLSearchParams(search);
-    const opens = pages[name] ?? others[name];
+    const opens = new Map(Object.entries({ ...pages, ...others })).get(name);
     if (opens === undefined) {
         location.replace("#/overview");
         return;
@@ -327,6 +330,7 @@ function route() {
         return;
     }
     side.classList.remove("open");
+    closeDialogs();
     const place = path;
     if (open?.update && view.dataset.place === place) {
         open.update(params);
@@ -335,8 +339,8 @@ function route() {
     open?.close?.();
     at = name;
     view.dataset.place = place;
-    open = opens(params, decodeURIComponent(rest.join("/")));
-    view.replaceChildren(open.node);
+    open = opens(params, decodePath(rest.join("/")));
+    controls.replaceChildren(open.node);
     document.title = `${t(`nav.${name}`)} · assent`;
     window.scrollTo(0, 0);
     drawFrame();

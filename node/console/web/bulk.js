@@ -1,5 +1,5 @@
 /* One action for many transactions.  It is sent with the rows of its preview, and affects no others. */
-import { DECISIONS, record } from "./act.js";
+import { DECISIONS, UNCONDITIONAL, drawWarning, nameAction, record } from "./act.js";
 import { Refusal, send, session } from "./api.js";
 import { fill, h } from "./dom.js";
 import { may } from "./me.js";
@@ -8,10 +8,11 @@ import { Override, findEvidence } from "./override.js";
 import { ask, badge, choice, field, loading, middle, sentence } from "./parts.js";
 import { readAllowed } from "./report.js";
 import { Search } from "./search.js";
-import { fully, number, t } from "./text.js";
+import { fully, number, t, translateSentence } from "./text.js";
 
 const ROWS_MAX = 10000;
 const LISTED_MAX = 1000;
+const WARNINGS_MAX = 10;
 const CHUNK = 200;
 const UNFINISHED = "ACTIVE,RUNNING,PREPARING,COMMITTING,ROLLING_BACK,SUSPENDED";
 
@@ -30,7 +31,7 @@ const OFFERED = ["retry", "resume", "pause", "reviewed", "continue", "commit", "
  */
 async function makePreview(rows, more) {
     const permitted = rows.filter((tx) => may("operator", tx.namespace));
-    return { rows: [...(await readAllowed(permitted)).values()], more, forbidden: rows.length - permitted.length };
+    return { rows: [...(await readAllowed(permitted, true)).values()], more, forbidden: rows.length - permitted.length };
 }
 
 /** @param {string} name @param {string} value */
@@ -72,6 +73,40 @@ const drawRows = (rows, everywhere) =>
     );
 
 /**
+ * What the dialog of each of these transactions would say: each text once, and how many it is about.
+ * @param {string} act
+ * @param {any[]} rows
+ */
+function drawWarnings(act, rows) {
+    /** @type {Map<string, {node: Element, n: number}>} */
+    const found = new Map();
+    /** @param {Element} node */
+    const count = (node) => {
+        const text = node.textContent ?? "";
+        found.set(text, { node, n: (found.get(text)?.n ?? 0) + 1 });
+    };
+    for (const tx of rows) {
+        if (tx.decidedBy && !UNCONDITIONAL.has(act))
+            count(
+                h(
+                    "div",
+                    { class: "note warn decider" },
+                    h("b", null, t(`decider.${tx.decidedBy}`)),
+                    h("span", null, t(`${nameAction(tx, act)}.what`)),
+                ),
+            );
+        const warning = tx.warnings.find((/** @type {any} */ w) => w.action === act);
+        if (warning) count(drawWarning(tx, warning));
+    }
+    const notes = [...found.values()].sort((a, b) => b.n - a.n);
+    for (const { node, n } of notes) node.append(h("span", { class: "small" }, t("many.concerns", { n: number(n) })));
+    return [
+        notes.slice(0, WARNINGS_MAX).map(({ node }) => node),
+        notes.length > WARNINGS_MAX && h("p", { class: "warn" }, t("more", { n: number(notes.length - WARNINGS_MAX) })),
+    ];
+}
+
+/**
  * Send the action.  Yields each response with the rows that it is about.
  * @param {string} act or a decision
  * @param {any[]} rows
@@ -83,7 +118,12 @@ async function* sendInChunks(act, rows, fields) {
         const own = rows.filter((tx) => tx.namespace === namespace);
         for (let at = 0; at < own.length; at += CHUNK) {
             const chunk = own.slice(at, at + CHUNK);
-            const only = chunk.map(({ xid, createdUs, status }) => ({ xid, createdUs, status }));
+            const only = chunk.map(({ xid, createdUs, status, state }) => ({
+                xid,
+                createdUs,
+                status,
+                state: UNCONDITIONAL.has(act) ? undefined : state,
+            }));
             for (let after = ""; after !== null;) {
                 const values = { ...fields, decision, only, limit: CHUNK, after };
                 const page = await send(
@@ -123,6 +163,7 @@ function openDialog(origin, pending, everywhere, done) {
             h("p", null, t(act ? `act.${act}.what` : "many.nothing")),
             h("h3", null, t("many.count", { n: number(rows.length) })),
             rows.length > 0 && drawRows(rows, everywhere),
+            drawWarnings(act, rows),
             Boolean(shown?.forbidden) &&
                 h("p", { class: "forbidden" }, t("many.forbidden", { n: number(shown?.forbidden ?? 0) })),
             h(
@@ -196,7 +237,7 @@ function openDialog(origin, pending, everywhere, done) {
             progress,
             refusals
                 .filter((r) => r.evidence === null)
-                .map((r) => h("p", { class: "small wrap" }, `${r.tx.xid}: ${r.error}`)),
+                .map((r) => h("p", { class: "small wrap" }, `${r.tx.xid}: ${translateSentence(r.error)}`)),
         );
         throw new Error(summary);
     };

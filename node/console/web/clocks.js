@@ -276,7 +276,7 @@ function named() {
                 page.names.map((/** @type {any} */ n) => [
                     n.name,
                     t(`clock.${kinds[i]}`),
-                    n.value !== undefined ? number(Number(n.value)) : "–",
+                    n.value !== undefined ? number(n.value) : "–",
                 ]),
             );
             return { rows, isCut: pages.some((page) => page.next) };

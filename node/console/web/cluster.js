@@ -15,13 +15,17 @@ import {
     facts,
     field,
     isDirect,
+    link,
     loading,
     permit,
     say,
     sentence,
 } from "./parts.js";
-import { bytes, number, t, translateWarning } from "./text.js";
+import { bytes, number, t, translateSentence } from "./text.js";
 import { openWarnings } from "./warnings.js";
+
+/** The others work while the node is down. */
+const NEEDS_NODE = new Set(["transfer", "promote"]);
 
 /** @param {any} n @param {string} act @param {() => void} again */
 const change = (n, act, again) =>
@@ -108,7 +112,7 @@ function member(c, n, again) {
                     h(
                         isDirect ? "a" : "span",
                         {
-                            href: isDirect && `${location.protocol}//${n.httpAddress}/console/#/cluster`,
+                            href: isDirect && `${location.protocol}//${n.httpAddress}/console/${link("cluster")}`,
                             class: "mono",
                         },
                         n.httpAddress,
@@ -126,6 +130,7 @@ function member(c, n, again) {
                         class: `small-act ${act === "remove" ? "danger" : ""}`,
                         onclick: () => change(n, act, again),
                         ...permit(act === "transfer" ? "operator" : "admin", true),
+                        ...(n.state === "DOWN" && NEEDS_NODE.has(act) && { disabled: true, title: t("member.down") }),
                     },
                     t(`member.${act}`),
                 ),
@@ -136,7 +141,7 @@ function member(c, n, again) {
 
 /** @param {any} c the response of GET /cluster */
 const drawCluster = (c) => [
-    c.warnings.map((/** @type {string} */ w) => h("div", { class: "note bad" }, translateWarning(w))),
+    c.warnings.map((/** @type {string} */ w) => h("div", { class: "note bad" }, translateSentence(w))),
     h(
         "div",
         { class: "two even" },

@@ -1,7 +1,7 @@
 /* Registered databases and brokers: can the nodes reach them, and what is prepared there? */
 import { record } from "./act.js";
 import { get, send, session } from "./api.js";
-import { fill, h } from "./dom.js";
+import { h } from "./dom.js";
 import {
     ask,
     badge,
@@ -195,7 +195,7 @@ const prepared = (p) => [
                       "div",
                       { class: "wrap" },
                       b.xid
-                          ? h("a", { href: linkTo(b.xid) }, b.xid)
+                          ? h("a", { href: linkTo(b.xid, b.namespace ?? "") }, b.xid)
                           : h("span", { class: "mono small" }, b.preparedId),
                       b.branch && ` · ${b.branch}`,
                   ),
@@ -269,18 +269,25 @@ function drawHealth(r, health) {
     );
 }
 
-/** @param {any} r @param {any} health @param {() => void} again */
-function one(r, health, again) {
+/**
+ * @param {any} r
+ * @param {any} health
+ * @param {Map<string, () => import("./dom.js").Child>} answers draw the result of each resource's last button
+ * @param {() => void} again
+ */
+function one(r, health, answers, again) {
     const path = `/resource/${encodeURIComponent(r.resource)}`;
-    const answer = h("div", { class: "stack", "data-keep": "" });
     /** @param {() => Promise<any>} load @param {(data: any) => import("./dom.js").Child} show */
     const look = async (load, show) => {
-        fill(answer, [loading()]);
-        try {
-            fill(answer, [show(await load())]);
-        } catch (error) {
-            fill(answer, [trouble(error)]);
-        }
+        const waiting = () => loading();
+        answers.set(r.resource, waiting);
+        again();
+        const draw = await load().then(
+            (data) => () => show(data),
+            (error) => () => trouble(error),
+        );
+        if (answers.get(r.resource) === waiting) answers.set(r.resource, draw);
+        again();
     };
     const at = () =>
         look(
@@ -374,7 +381,7 @@ function one(r, health, again) {
                         ),
                     !isBroker(r) && h("button", { class: "small-act", onclick: at }, t("db.at")),
                 ),
-                answer,
+                h("div", { class: "stack answer", "aria-live": "polite" }, answers.get(r.resource)?.()),
             ),
             h(
                 "span",
@@ -391,6 +398,7 @@ export function databases() {
     const body = h("div", { class: "stack" });
     /** @type {Map<string, any>} */
     const healths = new Map();
+    const answers = new Map();
     /** @type {any[]} */
     let listed = [];
     let closed = false;
@@ -426,7 +434,7 @@ export function databases() {
                 : h(
                       "div",
                       { class: "grid" },
-                      d.resources.map((/** @type {any} */ r) => one(r, healths.get(r.resource), load)),
+                      d.resources.map((/** @type {any} */ r) => one(r, healths.get(r.resource), answers, load)),
                       drawCutNote(d.next, d.resources.length),
                   ),
     );

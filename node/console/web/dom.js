@@ -90,10 +90,19 @@ function morph(old, fresh) {
     fill(old, [...fresh.childNodes]);
 }
 
+/**
+ * An element with `data-keep` is one that its maker holds on to.  Unless a key says that both are the same, the
+ * fresh one takes the place of the old, so that the maker's handlers never write to an element outside the page.
+ * @param {any} el
+ */
+const isHeld = (el) => el.dataset?.keep !== undefined && el.dataset.key === undefined;
+
 /** @param {any} a @param {any} b */
 function alike(a, b) {
     return (
         a !== undefined &&
+        !isHeld(a) &&
+        !isHeld(b) &&
         a.nodeType === b.nodeType &&
         a.nodeName === b.nodeName &&
         a.dataset?.key === b.dataset?.key

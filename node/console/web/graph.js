@@ -2,6 +2,7 @@
 import { h } from "./dom.js";
 import { badge, card, linkTo } from "./parts.js";
 import { findPending } from "./report.js";
+import { drawBranchBadge } from "./story.js";
 import { number, t } from "./text.js";
 
 const SHOWN_MAX = 12; /* of each kind */
@@ -45,7 +46,7 @@ const drawParticipant = (tx, host, branches) =>
         { class: `vertex participant ${branches.some((b) => findPending(tx, b.branch)?.failure) ? "failing" : ""}` },
         h("b", { class: "cut mono", title: host }, host || t("graph.uncalled")),
         drawSome(branches, (b) =>
-            h("span", { class: "row small" }, h("span", { class: "cut grow" }, b.step || b.branch), badge(b.status)),
+            h("span", { class: "row small" }, h("span", { class: "cut grow" }, b.step || b.branch), drawBranchBadge(b)),
         ),
     );
 

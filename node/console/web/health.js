@@ -3,7 +3,7 @@
  * Only a current response counts. After an error, a proxy's error page or a timeout, the state is unknown. */
 import { Refusal, probe } from "./api.js";
 import { h } from "./dom.js";
-import { isDirect, serially } from "./parts.js";
+import { copier, isDirect, link, serially } from "./parts.js";
 import { t, when } from "./text.js";
 
 export const health = {
@@ -64,6 +64,12 @@ export const refreshHealth = serially(async () => {
     notifyListeners();
 });
 
+/**
+ * After a restore, until an operator has advanced the counters and confirmed the namespaces.
+ * @param {any} cluster
+ */
+const isClosed = (cluster) => Boolean(cluster?.namespacesHeld || cluster?.staleCounters);
+
 export function drawLeaderBadge() {
     const { cluster, trouble } = health;
     if (cluster === null && trouble === "") return null;
@@ -71,10 +77,35 @@ export function drawLeaderBadge() {
     const [tone, text] =
         trouble === "node"
             ? ["bad", t("health.unknown")]
-            : leader
-              ? [trouble || listDown(cluster).length > 0 ? "warn" : "good", t("leads", { name: leader.name || leader.id })]
-              : ["warn", t("no.leader")];
-    return h("a", { href: "#/cluster", class: `badge ${tone}`, title: text }, h("span", null, text));
+            : !leader
+              ? ["warn", t("no.leader")]
+              : isClosed(cluster)
+                ? ["bad", t("closed.badge")]
+                : [trouble || listDown(cluster).length > 0 ? "warn" : "good", t("leads", { name: leader.name || leader.id })];
+    return h("a", { href: link("cluster"), class: `badge ${tone}`, title: text }, h("span", null, text));
+}
+
+/** With the next command, as it is run on the machine of the node that serves this page. */
+export function drawClosedBanner() {
+    const { cluster, trouble } = health;
+    if (trouble === "node" || !isClosed(cluster)) return false;
+    const own = cluster.nodes.find((/** @type {any} */ n) => n.id === cluster.nodeId);
+    const endpoint = isDirect ? location.origin : `${location.protocol}//${own?.httpAddress}`;
+    const command = [
+        `assentctl --endpoints ${endpoint}`,
+        !cluster.insecure && "--token-file DATA/restore.token",
+        cluster.staleCounters ? "clock advance" : "namespace confirm all=true",
+        '--reason "after the restore"',
+    ]
+        .filter(Boolean)
+        .join(" ");
+    return h(
+        "div",
+        { class: "banner bad closed" },
+        h("span", null, h("b", null, t("closed")), " ", t(cluster.staleCounters ? "closed.advance" : "closed.confirm")),
+        h("div", { class: "row" }, h("code", { class: "wrap" }, command), copier(command)),
+        !cluster.insecure && h("span", { class: "small" }, t("closed.data")),
+    );
 }
 
 export function drawBanner() {
@@ -82,7 +113,7 @@ export function drawBanner() {
     if (trouble === "") {
         const down = listDown(cluster).map((n) => n.name || n.id);
         const text = t("trouble.down", { names: down.join(", ") });
-        return down.length > 0 && h("div", { class: "banner" }, h("a", { href: "#/cluster" }, text));
+        return down.length > 0 && h("div", { class: "banner" }, h("a", { href: link("cluster") }, text));
     }
     if (trouble !== "node") {
         const names = listVotersDown(cluster).map((n) => n.name || n.id);

@@ -62,7 +62,7 @@ function edit(i, done) {
                         ["", t("id.role.some")],
                         ...ROLES.map((r) => /** @type {[string, string]} */ ([r, t(`role.${r}`)])),
                     ],
-                    i.role ?? "viewer",
+                    i.role ?? "",
                 ),
             ),
             field(

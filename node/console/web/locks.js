@@ -1,8 +1,8 @@
 /* Locked resources, with the transactions that hold them and those that wait for them. */
-import { get, getPages, query } from "./api.js";
+import { get, getPages } from "./api.js";
 import { fill, h } from "./dom.js";
 import { drawExportButton } from "./export.js";
-import { card, empty, every, goTo, linkTo, middle, sentence, shows, since, table, time } from "./parts.js";
+import { card, empty, every, goTo, link, linkTo, middle, sentence, shows, since, table, time } from "./parts.js";
 import { number, t } from "./text.js";
 
 const SHOWN_STEP = 20; /* each resource costs a request */
@@ -114,7 +114,7 @@ export const drawOwnLocks = (page) =>
                     { vars: { "--depth": 0 } },
                     h(
                         "a",
-                        { href: `#/locks${query({ prefix: f.resource })}`, class: "mono wrap" },
+                        { href: link("locks", { prefix: f.resource }), class: "mono wrap" },
                         f.resource,
                     ),
                     h(
@@ -125,7 +125,7 @@ export const drawOwnLocks = (page) =>
                 ),
             ),
         ),
-        page.next !== null && h("a", { href: "#/locks" }, t("more.link")),
+        page.next !== null && h("a", { href: link("locks") }, t("more.link")),
     );
 
 /** @type {import("./app.js").Opens} */

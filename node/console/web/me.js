@@ -14,7 +14,7 @@ export async function learn() {
         if (!(error instanceof Refusal) || error.status !== 404) throw error;
         me = { name: "", anonymous: true, role: "", grants: [] };
     }
-    if (me?.name && !session.name) session.name = me.name;
+    if (me?.name && (!me.anonymous || !session.name)) session.name = me.name;
     return me;
 }
 
@@ -32,6 +32,12 @@ export function role(namespace = session.namespace) {
  */
 export const may = (needs, namespace = session.namespace) =>
     me === null || me.anonymous || ROLES.indexOf(role(namespace)) >= ROLES.indexOf(needs);
+
+/**
+ * The same in at least one namespace.
+ * @param {string} needs
+ */
+export const mayAnywhere = (needs) => mayAll(needs) || (me?.grants ?? []).some((g) => may(needs, g.namespace));
 
 /**
  * The same for what needs a role for all namespaces.

@@ -5,7 +5,7 @@ import { drawExportButton } from "./export.js";
 import { notifyListeners, subscribe } from "./health.js";
 import { mayAll, who } from "./me.js";
 import { OUTCOMES } from "./outcome.js";
-import { empty, figure, loading, serially, staleNote, table, trouble } from "./parts.js";
+import { empty, figure, link, loading, serially, staleNote, table, trouble } from "./parts.js";
 import { number, t } from "./text.js";
 
 const LISTED_MAX = 1000;
@@ -47,10 +47,6 @@ export const refreshSummaries = serially(async () => {
 /** @param {string} name */
 export const nameNamespace = (name) => name || t("namespace");
 
-/** @param {string} name @param {string} page @param {Record<string, string>} [filter] */
-export const linkInto = (name, page, filter = {}) =>
-    `#/${page}?${new URLSearchParams({ ...filter, namespace: name })}`;
-
 /** @param {any} summary */
 export const countOutcomes = (summary) => OUTCOMES.reduce((sum, o) => sum + summary.outcomes[o], 0);
 
@@ -71,23 +67,23 @@ export const atLeast = (n, complete) => (complete ? "" : "≥ ") + number(n);
 /** @param {any} s */
 function drawRow(s) {
     /** @param {string} text @param {string | false} tone @param {Record<string, string>} filter */
-    const link = (text, tone, filter) =>
+    const drawCount = (text, tone, filter) =>
         text === "0"
             ? h("span", { class: "soft" }, text)
-            : h("a", { href: linkInto(s.namespace, "transactions", filter), class: tone }, text);
+            : h("a", { href: link("transactions", filter, s.namespace), class: tone }, text);
     return [
         h(
             "span",
             { class: "row" },
-            h("a", { href: linkInto(s.namespace, "overview"), class: "wrap" }, nameNamespace(s.namespace)),
+            h("a", { href: link("overview", {}, s.namespace), class: "wrap" }, nameNamespace(s.namespace)),
             s.namespace === session.namespace && h("span", { class: "badge bare" }, t("ns.selected")),
         ),
-        link(number(s.suspended), "badge bare warn", { status: "SUSPENDED" }),
-        link(atLeast(s.failing, s.complete), s.failing > 0 && "badge bare bad", { failing: "true" }),
-        link(number(countOutcomes(s)), "badge bare bad", { outcome: OUTCOMES.join(",") }),
-        link(number(s.unfinished), false, { olderThanMs: "1" }),
+        drawCount(number(s.suspended), "badge bare warn", { status: "SUSPENDED" }),
+        drawCount(atLeast(s.failing, s.complete), s.failing > 0 && "badge bare bad", { failing: "true" }),
+        drawCount(number(countOutcomes(s)), "badge bare bad", { outcome: OUTCOMES.join(",") }),
+        drawCount(number(s.unfinished), false, { olderThanMs: "1" }),
         atLeast(s.callsPending, s.complete),
-        link(number(s.total), false, {}),
+        drawCount(number(s.total), false, {}),
     ];
 }
 

@@ -1,7 +1,7 @@
 /* Outcomes that are in doubt, heuristic or unverified: what they mean, and their evidence. */
 import { get } from "./api.js";
 import { h } from "./dom.js";
-import { badge, card, loading, sentence } from "./parts.js";
+import { badge, card, link, loading, sentence } from "./parts.js";
 import { drawCause } from "./report.js";
 import { number, t } from "./text.js";
 
@@ -18,7 +18,7 @@ export const warnings = (counts = {}) =>
     OUTCOMES.filter((o) => counts[o] > 0).map((o) =>
         h(
             "a",
-            { class: `note outcome ${tone(o)}`, href: `#/transactions?outcome=${o}` },
+            { class: `note outcome ${tone(o)}`, href: link("transactions", { outcome: o }) },
             h("b", null, t(`outcome.${o}.count`, { n: number(counts[o]) })),
             h("span", null, t(`outcome.${o}`)),
         ),

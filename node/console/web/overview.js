@@ -8,7 +8,6 @@ import { mayAll } from "./me.js";
 import {
     atLeast,
     countOutcomes,
-    linkInto,
     listTroubledOthers,
     nameNamespace,
     summaries,
@@ -23,6 +22,7 @@ import {
     empty,
     every,
     figure,
+    link,
     linkTo,
     loading,
     middle,
@@ -30,11 +30,20 @@ import {
     serially,
     since,
 } from "./parts.js";
-import { Search, explainTrouble } from "./search.js";
-import { bytes, number, span, t, translateWarning } from "./text.js";
+import { describeCause, readAllowed } from "./report.js";
+import { Search, explainTrouble, identify } from "./search.js";
+import { bytes, number, span, t, translateSentence } from "./text.js";
 
 const NAMESPACES_SHOWN = 5;
 const TRANSACTIONS_SHOWN = 10;
+
+/** @param {any} tx with its causes, if the cluster has reported them */
+function describeTrouble(tx) {
+    const text = explainTrouble(tx);
+    if (!text) return tx.outcome || tx.failures > 0 ? "" : t("wait.BREAKER"); /* nothing else puts it on the list */
+    const cause = text === tx.reason ? tx.cause : tx.lastFailure;
+    return cause ? describeCause(tx, cause) : text;
+}
 
 /** @param {any} tx */
 const line = (tx) =>
@@ -51,7 +60,7 @@ const line = (tx) =>
                 h("b", { class: "cut grow" }, middle(tx.businessKey || tx.xid)),
                 h("span", { class: "soft small" }, since(tx.createdUs)),
             ),
-            h("span", { class: "small soft cut" }, explainTrouble(tx)),
+            h("span", { class: "small soft cut" }, describeTrouble(tx)),
         ),
     );
 
@@ -75,12 +84,12 @@ const drawNeed = (href, mark, title, detail) =>
 
 const drawClusterNeeds = () => [
     (health.cluster?.warnings ?? []).map((/** @type {string} */ w) =>
-        drawNeed("#/cluster", h("span", { class: "badge bad" }, t("log.warning")), translateWarning(w)),
+        drawNeed(link("cluster"), h("span", { class: "badge bad" }, t("log.warning")), translateSentence(w)),
     ),
     (health.cluster?.nodes ?? [])
         .filter((/** @type {any} */ n) => n.state === "DOWN")
         .map((/** @type {any} */ n) =>
-            drawNeed("#/cluster", badge("DOWN"), t("need.node", { name: n.name || n.id })),
+            drawNeed(link("cluster"), badge("DOWN"), t("need.node", { name: n.name || n.id })),
         ),
 ];
 
@@ -89,15 +98,15 @@ const drawOwnNeeds = (d) => [
     d.called.participants
         .filter((/** @type {any} */ p) => p.breaker !== "CLOSED")
         .map((/** @type {any} */ p) =>
-            drawNeed("#/participants", badge("DOWN"), p.participant, t("need.host")),
+            drawNeed(link("participants"), badge("DOWN"), p.participant, t("need.host")),
         ),
     d.called.participants.flatMap((/** @type {any} */ p) =>
         (p.openPaths ?? []).map((/** @type {string} */ path) =>
-            drawNeed("#/participants", badge("OPEN"), p.participant + path, t("need.path")),
+            drawNeed(link("participants"), badge("OPEN"), p.participant + path, t("need.path")),
         ),
     ),
     d.called.orphans > 0 &&
-        drawNeed("#/databases", badge("SUSPENDED"), t("need.orphans", { n: d.called.orphans })),
+        drawNeed(link("databases"), badge("SUSPENDED"), t("need.orphans", { n: d.called.orphans })),
     d.attention.transactions.slice(0, TRANSACTIONS_SHOWN).map(line),
     d.attention.transactions.length >= TRANSACTIONS_SHOWN + (d.attention.more ? 0 : 1) &&
         h("li", null, drawCutNote(true, TRANSACTIONS_SHOWN)),
@@ -116,10 +125,10 @@ function drawOtherNamespaces() {
         others
             .slice(0, NAMESPACES_SHOWN)
             .map((s) =>
-                drawNeed(linkInto(s.namespace, "overview"), mark(), nameNamespace(s.namespace), describe(s)),
+                drawNeed(link("overview", {}, s.namespace), mark(), nameNamespace(s.namespace), describe(s)),
             ),
         others.length > NAMESPACES_SHOWN &&
-            drawNeed("#/namespaces", mark(), t("more", { n: others.length - NAMESPACES_SHOWN })),
+            drawNeed(link("namespaces"), mark(), t("more", { n: others.length - NAMESPACES_SHOWN })),
     ];
 }
 
@@ -136,7 +145,7 @@ function explainDoubt(error) {
 function needs(d, error) {
     const doubt = explainDoubt(error);
     const notes = [
-        doubt && drawNeed("#/cluster", badge("UNKNOWN"), t("need.unknown"), doubt),
+        doubt && drawNeed(link("cluster"), badge("UNKNOWN"), t("need.unknown"), doubt),
         drawClusterNeeds(),
         d && drawOwnNeeds(d),
         drawOtherNamespaces(),
@@ -152,7 +161,7 @@ function needs(d, error) {
               : d.attention.more || summaries.more || summaries.list.some((s) => !s.complete)
                 ? empty(t("need.partial"), t("need.partial.more"))
                 : empty(t("need.nothing"), t(mayAll("viewer") ? "need.nothing.more" : "need.nothing.own")),
-        h("a", { class: "small", href: "#/transactions?attention=true" }, t("need.all")),
+        h("a", { class: "small", href: link("transactions", { attention: true, scope: "all" }) }, t("need.all")),
     );
 }
 
@@ -164,10 +173,10 @@ function drawFigures({ summary, statistics: s }) {
         figure(
             number(summary.suspended),
             t("fig.suspended"),
-            "#/transactions?status=SUSPENDED",
+            link("transactions", { status: "SUSPENDED" }),
             summary.suspended > 0 ? "warn" : "",
         ),
-        figure(number(summary.unfinished), t("fig.unfinished"), "#/transactions?olderThanMs=1"),
+        figure(number(summary.unfinished), t("fig.unfinished"), link("transactions", { olderThanMs: 1 })),
         figure(
             s.committed + s.rolledBack + s.stopped > 0 ? `${(s.committedPerMille / 10).toFixed(1)} %` : "–",
             t("fig.committed"),
@@ -178,11 +187,18 @@ function drawFigures({ summary, statistics: s }) {
     );
 }
 
+async function readAttention() {
+    const page = await new Search({ attention: "true", archive: "false" }, TRANSACTIONS_SHOWN).read();
+    const reported = await readAllowed(page.transactions.slice(0, TRANSACTIONS_SHOWN), true);
+    for (const tx of page.transactions) Object.assign(tx, reported.get(identify(tx)));
+    return page;
+}
+
 async function readOverview() {
     const [summary, statistics, attention, called] = await Promise.all([
         get("/namespace", { stale: true }),
         get("/statistics", { stale: true }),
-        new Search({ attention: "true", archive: "false" }, TRANSACTIONS_SHOWN).read(),
+        readAttention(),
         readParticipants(),
     ]);
     return { summary, statistics, attention, called };
@@ -222,7 +238,7 @@ export function overview() {
                     card(
                         t("nav.cluster"),
                         h("div", { class: "body" }, health.cluster ? drawing(health.cluster) : "–"),
-                        h("a", { href: "#/cluster" }, t("more.link")),
+                        h("a", { href: link("cluster") }, t("more.link")),
                     ),
                     card(t("rates"), chart.node, h("span", { class: "soft small" }, t("rates.unit"))),
                 ),

@@ -2,7 +2,7 @@
 import { get } from "./api.js";
 import { h } from "./dom.js";
 import { mayAll } from "./me.js";
-import { badge, card, empty, every, loading, shows, table } from "./parts.js";
+import { badge, card, empty, every, link, loading, shows, table } from "./parts.js";
 import { number, span, t } from "./text.js";
 
 /** Without a role for all namespaces, a user sees only the calls of the selected one. */
@@ -72,7 +72,7 @@ export function participants() {
             card(
                 t("part.title"),
                 body,
-                h("a", { href: "#/transactions?failing=true" }, t("need.all.failing")),
+                h("a", { href: link("transactions", { failing: true, scope: "all" }) }, t("need.all.failing")),
             ),
         ),
         close: every(2000, load),

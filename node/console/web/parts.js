@@ -2,7 +2,7 @@
 import { ROOT, Refusal, get, query, session } from "./api.js";
 import { h, fill } from "./dom.js";
 import { may, mayAll, role } from "./me.js";
-import { ago, fully, has, number, t, when } from "./text.js";
+import { ago, fully, has, number, t, translateSentence, when } from "./text.js";
 
 /**
  * Statuses by how they look; the others are plain.
@@ -39,6 +39,22 @@ const tones = {
     IN_DOUBT: "bad",
     HEURISTIC: "bad",
     UNVERIFIED: "warn",
+    /* events of a story */
+    RAN: "good",
+    ACKNOWLEDGED: "good",
+    STARTED: "busy",
+    WAITING: "busy",
+    REFUSED: "bad",
+    TIMED_OUT: "bad",
+    STAYS: "warn",
+    MAY_STAY: "warn",
+    UNDO_SKIPPED: "warn",
+    UNDO_IMPOSSIBLE: "bad",
+    CONFIRM_SKIPPED: "warn",
+    /* states of a signal */
+    USED: "good",
+    UNDOING: "busy",
+    FLAGGED: "bad",
 };
 
 /**
@@ -68,10 +84,13 @@ export const nameBranch = (tx, branch) =>
     tx.branches?.find((/** @type {any} */ b) => b.branch === branch)?.step || branch;
 
 /**
- * A transaction of declared saga steps is stored as TCC.
+ * As the filter `kind` has it: a transaction of declared saga steps is stored as TCC, and a process as WORKFLOW.
  * @param {any} tx
  */
-export const nameMode = (tx) => (tx.sagaSteps ? t("mode.steps") : tx.mode);
+export const findKind = (tx) => (tx.sagaSteps ? "SAGA" : tx.process ? "PROCESS" : tx.mode);
+
+/** @param {any} tx */
+export const nameMode = (tx) => (tx.sagaSteps ? t("mode.steps") : tx.process ? t("mode.process") : tx.mode);
 
 /**
  * Does the manual call its parts steps, and not branches?
@@ -118,11 +137,22 @@ export const middle = (name) =>
  */
 export const isSealed = (value) => value?.sealedWithKey !== undefined && Object.keys(value).length === 1;
 
+/**
+ * The address of a page.  It always names its namespace, also the default one, so it means the same in every tab.
+ * @param {string} page
+ * @param {Record<string, any>} [filter]
+ */
+export function link(page, filter = {}, namespace = session.namespace) {
+    const search = query(filter);
+    return `#/${page}${search}${search ? "&" : "?"}${new URLSearchParams({ namespace })}`;
+}
+
 /** @param {string} xid */
-export const linkTo = (xid) => `#/transaction/${encodeURIComponent(xid)}`;
+export const linkTo = (xid, namespace = session.namespace) =>
+    link(`transaction/${encodeURIComponent(xid)}`, {}, namespace);
 
 /** @param {string} page @param {Record<string, any>} filter */
-export const goTo = (page, filter) => void (location.hash = `#/${page}${query(filter)}`);
+export const goTo = (page, filter) => void (location.hash = link(page, filter));
 
 /** Below a proxy's prefix, the nodes' own addresses are of no use to the browser. */
 export const isDirect = ROOT === location.origin;
@@ -151,7 +181,8 @@ export function sentence(error) {
     if (error.status === 0) return t("error.unreachable");
     if (error.status === 401) return t("error.login");
     const name = `error.${error.code}`;
-    return has(name) ? `${t(name)} ${error.message}` : error.message;
+    const message = translateSentence(error.message);
+    return has(name) ? `${t(name)} ${message}` : message;
 }
 
 /** @param {unknown} error @param {() => void} [again] */
@@ -330,6 +361,9 @@ export function ask(q) {
     return dialog;
 }
 
+/** A dialog is about the page that has opened it. */
+export const closeDialogs = () => document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
+
 /**
  * For a dialog that creates something by a request that would also replace it.  `check` throws while the
  * name is taken and the user has not agreed to replace what has it; `node` holds that question.
@@ -378,11 +412,14 @@ export const copier = (text) =>
             class: "plain small-act",
             type: "button",
             title: t("copy"),
-            onclick: () =>
-                navigator.clipboard?.writeText(text).then(
-                    () => say(t("copied")),
-                    () => say(t("copy.no"), true),
-                ),
+            onclick: async () => {
+                try {
+                    await navigator.clipboard.writeText(text); /* which is undefined without HTTPS */
+                    say(t("copied"));
+                } catch {
+                    say(t("copy.no"), true);
+                }
+            },
         },
         t("copy"),
     );
@@ -392,6 +429,27 @@ export const copier = (text) =>
  * @param {any} value
  */
 export const pretty = (value) => JSON.stringify(value, null, 2);
+
+/**
+ * A value under its title; false if there is none.
+ * @param {string} title
+ * @param {any} value
+ */
+export const drawValue = (title, value, look = "result") =>
+    value !== null &&
+    value !== undefined &&
+    h(
+        "div",
+        { class: look },
+        h("h3", null, title),
+        h("pre", { class: "text" }, isSealed(value) ? t("sealed") : pretty(value)),
+    );
+
+/**
+ * Among facts, it gets a line of its own.
+ * @param {string | undefined} url
+ */
+export const drawUrl = (url) => url && h("span", { class: "mono small wrap url" }, url);
 
 /** @param {[string, import("./dom.js").Child][]} list */
 export const facts = (list) =>

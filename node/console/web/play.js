@@ -5,7 +5,7 @@
 import { get, pause, send, session } from "./api.js";
 import { fill, h } from "./dom.js";
 import { ALL, Live } from "./live.js";
-import { card, choice, empty, field, linkTo, say, sentence } from "./parts.js";
+import { card, choice, empty, field, linkTo, permit, say, sentence } from "./parts.js";
 import { precisely, t } from "./text.js";
 
 /**
@@ -388,6 +388,7 @@ export function play() {
                                     name: "scenario",
                                     value: name,
                                     checked: name === scenario,
+                                    ...(name === "leader" && permit("operator", true)),
                                     onchange: () => {
                                         scenario = name;
                                     },
@@ -458,7 +459,7 @@ export function play() {
                             ),
                         ),
                     ),
-                    h("div", null, h("button", { class: "main-act", type: "submit" }, t("play.go"))),
+                    h("div", null, h("button", { class: "main-act", type: "submit", ...permit("client") }, t("play.go"))),
                 ),
             ),
         ]);

@@ -21,14 +21,15 @@ export const readReport = (xid, only = {}) => get(`/transaction/${encodeURICompo
 /**
  * These rows as they are now, by identify(), each with the bulk `actions` that it allows.
  * @param {any[]} rows each with its `namespace`
+ * @param {boolean} [report] each also gets its causes, its `state`, and the `warnings` of those actions
  */
-export async function readAllowed(rows) {
+export async function readAllowed(rows, report) {
     /** @type {Map<string, any>} */
     const found = new Map();
     for (const namespace of new Set(rows.map((tx) => tx.namespace))) {
         const xids = rows.filter((tx) => tx.namespace === namespace).map((tx) => tx.xid);
         while (xids.length > 0) {
-            const page = await send("POST", "/transactions/actions", { xids: xids.slice(0, CHUNK) }, {}, namespace);
+            const page = await send("POST", "/transactions/actions", { xids: xids.slice(0, CHUNK), report }, {}, namespace);
             for (const tx of page.transactions) found.set(identify({ ...tx, namespace }), { ...tx, namespace });
             xids.splice(0, page.examined);
         }
@@ -54,6 +55,7 @@ export const isOfWhole = (call) => call.op === "query" || call.op === "callback"
 export function nameCall(tx, call) {
     if (isOfWhole(call)) return t(call.op === "query" && tx.mode !== "MESSAGE" ? "op.query.caller" : `op.${call.op}`);
     const isOwn = call.xid === undefined || call.xid === tx.xid;
+    if (isOwn && tx.process) return t("op.compensate.process");
     const name = call.step || (isOwn ? nameBranch(tx, call.branch) : call.branch);
     return t("op.of", { op: t(`op.${call.op}`), name });
 }

@@ -1,8 +1,9 @@
 /* One ordered list of transactions from several listings: those of many namespaces, or of many filters. */
-import { session } from "./api.js";
+import { get, pause, session } from "./api.js";
 import { getAvailable } from "./archive.js";
-import { may } from "./me.js";
+import { may, mayAll } from "./me.js";
 import { needsAttention, refreshSummaries, summaries } from "./namespaces.js";
+import { readWaits } from "./waits.js";
 
 /** What `attention=true` stands for.  Nothing can be done about outcomes that only the archive has. */
 const ATTENTION = [
@@ -10,6 +11,9 @@ const ATTENTION = [
     { failing: "true" },
     { outcome: "HEURISTIC,IN_DOUBT,UNVERIFIED", archive: "false" },
 ];
+
+/** These need attention too if a circuit breaker holds their call back, although that has not failed itself. */
+const DUE = { waitingFor: "CALL", overdueMs: "1", limit: 200 };
 
 /** `failing` alone stands for what the summaries count under that name, which leaves out the suspended. */
 const IN_PROGRESS = "ACTIVE,RUNNING,PREPARING,COMMITTING,ROLLING_BACK";
@@ -27,48 +31,63 @@ export function explainTrouble(tx) {
     return calling ? tx.lastError || tx.reason : tx.reason || tx.lastError;
 }
 
-/** @param {boolean} troubled only those that may need attention */
-async function listNamespaces(troubled) {
+/** Only a user with a role for all namespaces is told the breakers of paths. */
+async function mayHaveOpenBreaker() {
+    if (!mayAll("viewer")) return true;
+    const { participants } = await get("/participants");
+    return participants.some((/** @type {any} */ p) => p.breaker !== "CLOSED" || p.openPaths?.length > 0);
+}
+
+/** @param {any[]} rows */
+async function keepHeld(rows) {
+    const waits = await readWaits(rows);
+    return rows.filter((tx) => waits.get(identify(tx))?.some((wait) => wait.reason === "BREAKER"));
+}
+
+/** @param {(summary: any) => boolean} matters of a namespace whose summary is complete */
+async function listNamespaces(matters) {
     await refreshSummaries();
+    while (summaries.list === null && !summaries.error) await pause(100); /* the first poll is in progress */
     if (summaries.error) throw summaries.error;
-    if (summaries.list === null) return null;
-    const names = summaries.list.filter((s) => !troubled || !s.complete || needsAttention(s)).map((s) => s.namespace);
+    const names = (summaries.list ?? []).filter((s) => !s.complete || matters(s)).map((s) => s.namespace);
     /* The summaries lack a namespace that is new, or that only the archive has. */
     return may("viewer") ? [...new Set([session.namespace, ...names])] : names;
 }
 
 export class Search {
     /**
-     * @param {Record<string, string>} filter of GET /transactions, and also `attention` and `scope`
+     * @param {Record<string, string>} filter of GET /transactions, and also `attention` and `scope`; `mode` is its `kind`
      * @param {number} limit rows to read at a time
      */
     constructor(filter, limit) {
         this.filter = filter;
         this.limit = limit;
-        /** @type {{namespace: string, values: object, rows: any[], next: string | null}[] | null} */
+        /** @type {{namespace: string, values: any, rows: any[], next: string | null}[] | null} */
         this.sources = null;
         /** @type {Set<string>} */
         this.seen = new Set();
     }
 
     async open() {
-        const { attention, scope, ...values } = this.filter;
+        const { attention, scope, mode, ...values } = this.filter;
         if (values.failing) values.status ||= IN_PROGRESS;
-        let names = scope ? await listNamespaces(Boolean(attention)) : [session.namespace];
-        while (names === null) {
-            await new Promise((done) => setTimeout(done, 100)); /* the first poll is in progress */
-            names = await listNamespaces(Boolean(attention));
-        }
-        return names.flatMap((namespace) =>
-            (attention ? ATTENTION : [{}]).map((view) => ({
-                namespace,
-                values: { ...values, ...view },
-                /** @type {any[]} */
-                rows: [],
-                /** @type {string | null} */
-                next: "",
-            })),
-        );
+        /** @param {(summary: any) => boolean} matters */
+        const list = async (matters) => (scope ? listNamespaces(matters) : [session.namespace]);
+        /** @param {string[]} names @param {object[]} views */
+        const combine = (names, views) =>
+            names.flatMap((namespace) =>
+                views.map((view) => ({
+                    namespace,
+                    values: { ...values, kind: mode, ...view },
+                    /** @type {any[]} */
+                    rows: [],
+                    /** @type {string | null} */
+                    next: "",
+                })),
+            );
+        if (!attention) return combine(await list(() => true), [{}]);
+        const names = await list((s) => needsAttention(s) || s.callsPending > 0);
+        return combine(names, (await mayHaveOpenBreaker()) ? [...ATTENTION, DUE] : ATTENTION);
     }
 
     /** The next rows, each with its `namespace`.  There may be none although `more` is true. */
@@ -79,8 +98,9 @@ export class Search {
         /** @type {any} */
         const page = { transactions: [] };
         const refills = listStarved().map(async (s) => {
-            const got = await getAvailable("/transactions", { ...s.values, limit, after: s.next }, s.namespace);
-            s.rows = got.transactions.map((/** @type {any} */ tx) => ({ ...tx, namespace: s.namespace }));
+            const got = await getAvailable("/transactions", { limit, ...s.values, after: s.next }, s.namespace);
+            const rows = got.transactions.map((/** @type {any} */ tx) => ({ ...tx, namespace: s.namespace }));
+            s.rows = s.values.waitingFor ? await keepHeld(rows) : rows;
             s.next = got.next;
             page.archiveError ??= got.archiveError;
             page.archiveMissing ??= got.archiveMissing;

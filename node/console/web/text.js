@@ -27,13 +27,22 @@ export function t(name, values = {}) {
  */
 export const has = (name) => name in en;
 
+/** The server's sentences that the console knows.  `{x}` stands for a number, or at the end for any text. */
+const sentences = Object.keys(en)
+    .filter((name) => /^(warning|refusal)\./.test(name))
+    .map((name) => {
+        const literal = en[name].replace(/[.*+?^$()|[\]\\]/g, "\\$&");
+        const source = literal.replace(/\{(\w+)\}$/, "(?<$1>.*)").replace(/\{(\w+)\}/g, "(?<$1>\\d+)");
+        return { name, pattern: new RegExp(`^${source}$`) };
+    });
+
 /**
- * Translates a warning of GET /cluster, which is English text.  An unknown one stays as it is.
+ * Translates a warning of GET /cluster or a refusal, which are English text.  An unknown one stays as it is.
  * @param {string} text
  */
-export function translateWarning(text) {
-    const name = Object.keys(en).find((key) => key.startsWith("warning.") && en[key] === text);
-    return name ? t(name) : text;
+export function translateSentence(text) {
+    const known = sentences.find(({ pattern }) => pattern.test(text));
+    return known ? t(known.name, known.pattern.exec(text)?.groups) : text;
 }
 
 /** @param {string} to */
@@ -62,7 +71,6 @@ export const formatIso = (ms) =>
 export const parseIso = (text) => Date.parse(usesUtc ? `${text}Z` : text);
 
 const whole = new Intl.NumberFormat(locale);
-const short = new Intl.NumberFormat(locale, { notation: "compact", maximumFractionDigits: 1 });
 const clock = new Intl.DateTimeFormat(locale, {
     hour: "2-digit",
     minute: "2-digit",
@@ -73,8 +81,8 @@ const clock = new Intl.DateTimeFormat(locale, {
 const day = new Intl.DateTimeFormat(locale, { day: "numeric", month: "short", timeZone });
 const full = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "long", timeZone });
 
-/** @param {number} n */
-export const number = (n) => (n >= 100000 ? short : whole).format(n);
+/** @param {any} n a number, or one that is too large for that: as text, or as parse() keeps it */
+export const number = (n) => whole.format(n?.rawJSON ?? n);
 
 /**
  * 0.4 ms, 12 ms, 3.4 s, 5 min, 2 h, 3 d.

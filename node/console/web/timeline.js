@@ -1,73 +1,76 @@
 /* A transaction over time: for each branch what its phases took, with every call that failed. */
 import { h } from "./dom.js";
-import { badge, drawCutNote, empty, hasSteps, nameBranch } from "./parts.js";
-import { nameCall, translateText } from "./report.js";
+import { drawCutNote, hasSteps, nameBranch } from "./parts.js";
 import { precisely, span, t } from "./text.js";
 import { nameStep } from "./workflow.js";
 
 const BARS_MAX = 100;
-const STORY_MAX = 400;
+
+/**
+ * The look of a bar, by the event of a story or the status with which it ends.  Others are "first".
+ * @type {Record<string, string>}
+ */
+const LOOKS = Object.fromEntries(
+    Object.entries({
+        second: "CONFIRMED CONFIRM_SKIPPED",
+        undone: "UNDONE NO_WORK COMPENSATED CANCELLED",
+        refused: "REFUSED FAILED TIMED_OUT UNACKNOWLEDGED NO_RESULT",
+        stays: "STAYS MAY_STAY UNDO_SKIPPED UNDO_IMPOSSIBLE",
+    }).flatMap(([look, names]) => names.split(" ").map((name) => [name, look])),
+);
+/** Each look and mark that the chart has. */
+const LEGEND = ["first", "refused", "second", "undone", "stays", "open", "fail", "decided"];
 
 /**
  * A stretch of work of a branch: from when it was due to its end, or until now.
- * @typedef {{from: number, to: number, open: boolean, phase: string, status: string}} Bar
+ * @typedef {{from: number, to: number, look: string, title: string}} Bar
  */
 
 /**
+ * The ends of all stretches, in order.
  * @param {any} tx
- * @param {import("./live.js").Happening[]} events
+ * @returns {{name: string, dueUs: number, timeUs: number, event: string, title: string}[]}
+ */
+function listEnds(tx) {
+    const ofWorkflow = (tx.steps ?? []).map((/** @type {any} */ step) => ({
+        name: nameStep(step),
+        dueUs: tx.createdUs,
+        timeUs: step.recordedUs,
+        event: step.status,
+        title: t(`step.${step.status}`),
+    }));
+    const ofBranches = (tx.branches ?? []).flatMap((/** @type {any} */ b) =>
+        (b.story ?? [{ event: b.status, timeUs: b.finishedUs }]).map((/** @type {any} */ e) => ({
+            ...e,
+            name: b.branch,
+            dueUs: e.rank < 0 || e.timeUs <= tx.decidedUs ? b.registeredUs : Math.max(b.registeredUs, tx.decidedUs),
+            title: t(b.story ? `story.${e.event}.badge` : `status.${e.event}`),
+        })),
+    );
+    return [...ofWorkflow, ...ofBranches].filter((e) => e.timeUs > 0).sort((a, b) => a.timeUs - b.timeUs);
+}
+
+/**
+ * @param {any} tx
  * @param {number} now in ms
  */
-function barsOf(tx, events, now) {
-    const decided = tx.decidedUs > 0 ? tx.decidedUs / 1000 : Infinity;
-    const inOrder = tx.mode === "SAGA" && tx.concurrent === false;
+function barsOf(tx, now) {
+    const inOrder = tx.mode === "WORKFLOW" || tx.sagaSteps || (tx.mode === "SAGA" && !tx.concurrent);
     /** @type {Map<string, Bar[]>} */
-    const bars = new Map();
-    let before = tx.createdUs / 1000;
-    for (const step of tx.steps ?? []) {
-        /* of a workflow: only its end is recorded */
-        const to = step.recordedUs / 1000;
-        bars.set(nameStep(step), [{ from: before, to, open: false, phase: "first", status: step.status }]);
-        before = to;
+    const bars = new Map((tx.branches ?? []).map((/** @type {any} */ b) => [b.branch, []]));
+    let beforeUs = 0;
+    /** @param {string} name @param {number} dueUs @param {number} to @param {string} look @param {string} title */
+    const add = (name, dueUs, to, look, title) => {
+        const from = Math.min(to, Math.max(dueUs, inOrder ? beforeUs : 0) / 1000);
+        bars.set(name, [...(bars.get(name) ?? []), { from, to, look, title }]);
+    };
+    for (const e of listEnds(tx)) {
+        if (e.event !== "WAITING") add(e.name, e.dueUs, e.timeUs / 1000, LOOKS[e.event] ?? "first", e.title);
+        beforeUs = e.timeUs;
     }
-    for (const e of tx.steps ? [] : events) {
-        if (e.event !== "branch" || !e.branch || e.status === "REGISTERED") continue;
-        const list = bars.get(e.branch) ?? [];
-        const second = e.timeMs > decided;
-        const from = inOrder ? before : Math.max(second ? decided : 0, tx.createdUs / 1000);
-        list.push({
-            from,
-            to: e.timeMs,
-            open: false,
-            phase: second ? "second" : "first",
-            status: e.status ?? "",
-        });
-        bars.set(e.branch, list);
-        before = e.timeMs;
-    }
-    /* Without events, only the end of each branch's last operation is known. */
-    const ended = (tx.branches ?? [])
-        .filter((/** @type {any} */ b) => b.finishedUs > 0 && !bars.has(b.branch))
-        .sort((/** @type {any} */ a, /** @type {any} */ b) => a.finishedUs - b.finishedUs);
-    for (const b of ended) {
-        const to = b.finishedUs / 1000,
-            second = to > decided || /^(CONFIRMED|CANCELLED|COMPENSATED)$/.test(b.status);
-        const from = Math.min(to, Math.max(b.registeredUs / 1000, second ? decided : 0, inOrder ? before : 0));
-        bars.set(b.branch, [{ from, to, open: false, phase: second ? "second" : "first", status: b.status }]);
-        before = Math.max(before, to);
-    }
-    for (const b of tx.branches ?? []) {
-        const list = bars.get(b.branch) ?? [];
-        if (b.finishedUs === 0 && b.attempts > 0 && tx.finishedUs === 0)
-            list.push({
-                from: Math.max(b.registeredUs / 1000, decided === Infinity ? 0 : decided, inOrder ? before : 0),
-                to: now,
-                open: true,
-                phase: decided === Infinity ? "first" : "second",
-                status: b.status,
-            });
-        bars.set(b.branch, list);
-    }
+    for (const b of tx.finishedUs === 0 ? (tx.branches ?? []) : [])
+        if (b.finishedUs === 0 && (b.attempts > 0 || b.acknowledgeUs > 0))
+            add(b.branch, Math.max(b.registeredUs, tx.decidedUs), now, "open", t("time.open"));
     return bars;
 }
 
@@ -112,19 +115,17 @@ function ticks(ms) {
 
 /**
  * @param {any} tx
- * @param {import("./live.js").Happening[]} events
- * @param {boolean} lost the first events are no longer kept
+ * @param {import("./live.js").Happening[]} calls that have not succeeded
  */
-export function gantt(tx, events, lost) {
+export function gantt(tx, calls) {
     const begin = tx.createdUs / 1000,
         now = Date.now();
     const end = tx.finishedUs > 0 ? tx.finishedUs / 1000 : now;
     const whole = Math.max(end - begin, 1);
     /** @param {number} ms */
     const place = (ms) => `${Math.min(100, Math.max(0, ((ms - begin) / whole) * 100)).toFixed(3)}%`;
-    const bars = barsOf(tx, lost ? [] : events, now);
-    const all = new Set([...(tx.branches ?? []).map((/** @type {any} */ b) => b.branch), ...bars.keys()]);
-    const names = [...all].slice(0, BARS_MAX);
+    const bars = barsOf(tx, now);
+    const names = [...bars.keys()].slice(0, BARS_MAX);
     const lines = ticks(whole);
     return h(
         "div",
@@ -156,13 +157,13 @@ export function gantt(tx, events, lost) {
                         h("s", { vars: { "--at": place(tx.decidedUs / 1000) }, title: t("event.decided") }),
                     (bars.get(name) ?? []).map((bar) =>
                         h("i", {
-                            class: `${bar.phase} ${bar.open ? "open" : ""} ${/FAILED|CANCEL|COMPENS/.test(bar.status) ? "undone" : ""}`,
+                            class: bar.look,
                             vars: { "--at": place(bar.from), "--to": place(bar.to) },
-                            title: `${bar.status} · ${span(bar.to - bar.from)}`,
+                            title: `${bar.title} · ${span(bar.to - bar.from)}`,
                         }),
                     ),
-                    events
-                        .filter((e) => e.event === "call" && e.branch === name)
+                    calls
+                        .filter((e) => e.branch === name)
                         .slice(-300)
                         .map((e) =>
                             h("b", {
@@ -176,77 +177,8 @@ export function gantt(tx, events, lost) {
         h(
             "div",
             { class: "gantt-key small soft" },
-            [
-                ["first", "time.first"],
-                ["second", "time.second"],
-                ["fail", "time.fail"],
-                ["cut-off", "time.decided"],
-            ].map(([c, text]) => h("span", null, h("i", { class: c }), t(text))),
+            LEGEND.map((look) => h("span", null, h("i", { class: look }), t(`time.${look}`))),
         ),
-        drawCutNote(all.size > BARS_MAX, BARS_MAX),
-    );
-}
-
-/** @param {any} tx @param {import("./live.js").Happening} e */
-function told(tx, e) {
-    if (e.event === "call")
-        return {
-            what: t("told.call", { call: nameCall(tx, e), n: e.attempts ?? 1 }),
-            bad: e.outcome !== "success" && e.outcome !== "ongoing",
-        };
-    if (e.event === "branch")
-        return { what: [h("b", null, nameBranch(tx, e.branch ?? "")), " ", badge(e.status ?? "")], bad: false };
-    if (e.event === "transaction") return { what: [t("told.tx"), " ", badge(e.status ?? "")], bad: false };
-    return { what: t("told.act"), bad: false };
-}
-
-/**
- * Everything that is known to have happened, the newest first: events while they are kept, acts
- * for ever.
- * @param {any} tx
- * @param {import("./live.js").Happening[]} events
- */
-export function story(tx, events) {
-    const rows = events
-        .filter((e) => e.event !== "act" && e.event !== "gap")
-        .map((e) => ({ at: e.timeMs * 1000, ...told(tx, e), why: translateText(tx, e.detail ?? ""), by: "" }));
-    for (const a of tx.timeline ?? []) {
-        const known = events.some((e) => e.event === "transaction");
-        if (["created", "decided", "finished"].includes(a.event) && known) continue;
-        rows.push({
-            at: a.timeUs,
-            what: [
-                h("b", null, t(`event.${a.event}`)),
-                a.branch && ` ${nameBranch(tx, a.branch)}`,
-                a.event === "settle" && ` (${t(`act.${a.subject}`)})`,
-                a.event === "correct" && a.subject && ` (${a.subject})`,
-                a.after && [" ", badge(a.after)],
-            ],
-            bad: false,
-            why: a.by && a.event !== "suspend" ? a.reason : translateText(tx, a.reason ?? ""),
-            by: a.by,
-        });
-    }
-    rows.sort((a, b) => b.at - a.at);
-    if (rows.length === 0) return empty(t("told.none"));
-    return h(
-        "ol",
-        { class: "story" },
-        rows
-            .slice(0, STORY_MAX)
-            .map((r) =>
-                h(
-                    "li",
-                    { class: r.bad ? "bad-line" : "" },
-                    h("time", { class: "mono small soft" }, precisely(r.at)),
-                    h(
-                        "div",
-                        { class: "wrap" },
-                        h("div", null, r.what, r.by && h("span", { class: "soft" }, ` · ${r.by}`)),
-                        r.why && h("div", { class: r.bad ? "small mono bad" : "small soft" }, r.why),
-                    ),
-                ),
-            ),
-        rows.length > STORY_MAX && h("li", { class: "soft" }, t("more", { n: rows.length - STORY_MAX })),
+        drawCutNote(bars.size > BARS_MAX, BARS_MAX),
     );
 }

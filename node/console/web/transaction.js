@@ -10,11 +10,14 @@ import {
     badge,
     card,
     copier,
+    drawUrl,
+    drawValue,
     empty,
     every,
     facts,
     gently,
     hasSteps,
+    link,
     linkTo,
     loading,
     pretty,
@@ -29,11 +32,13 @@ import {
 } from "./parts.js";
 import { drawBlockedMessages, readQueue } from "./ordering.js";
 import { evidence, explanation } from "./outcome.js";
+import { drawJournal, drawProcess, drawProcessStatus, drawSignalButton, listProcessLines, readProcess } from "./process.js";
 import { describeCause, drawCause, findPending, isEnded, isOfWhole, nameCall, readReport } from "./report.js";
-import { gantt, story } from "./timeline.js";
+import { drawBranchBadge, drawRecentCalls, drawStory } from "./story.js";
+import { gantt } from "./timeline.js";
 import { span, t } from "./text.js";
 import { drawWaits, readWaits } from "./waits.js";
-import { drawSteps, drawWorkflow } from "./workflow.js";
+import { drawSteps, drawWorkflow, listWorkflowLines } from "./workflow.js";
 
 const EVENTS_MAX = 4000; /* of one that fails for days */
 const TARGETS_MAX = 5; /* the branches show all */
@@ -133,8 +138,43 @@ function drawError(tx, b, failure) {
     return b.outcome ? text : h("div", { class: "past" }, h("span", { class: "soft small" }, t("error.past")), text);
 }
 
+/**
+ * The payload of a declared step has its `arguments`, or its only `argument`, among the library's own fields.
+ * @param {any} b
+ */
+function splitPayload({ step, payload }) {
+    const name = step && ["arguments", "argument"].find((n) => Object.hasOwn(payload ?? {}, n));
+    if (!name) return { rest: payload, restTitle: t("payload") };
+    const { [name]: own, ...rest } = payload;
+    return { own, rest, restTitle: t("payload.library") };
+}
+
+/** @param {any} b */
+const drawSettings = (b) =>
+    facts([
+        ...["tryUrl", "confirmUrl", "cancelUrl", "actionUrl", "compensateUrl"].map(
+            (n) => /** @type {[string, any]} */ ([n, drawUrl(b[n])]),
+        ),
+        ["ID", b.step && b.branch],
+        [t("message.key"), isSealed(b.keyBase64) ? t("sealed") : b.keyBase64],
+        [t("message.value"), isSealed(b.payloadBase64) ? t("sealed") : b.payloadBase64],
+        [t("message.tombstone"), b.tombstone && t("message.noValue")],
+        ["resource", b.resource],
+        ["preparedId", drawUrl(b.preparedId)],
+        [t("result.uses"), b.useResults?.join(", ")],
+        [
+            t("branch.retries"),
+            `${span(b.retryBaseMs)} – ${span(b.retryCapMs)}${b.retryLimit ? ", " + t("branch.limit", { n: b.retryLimit }) : ""}`,
+        ],
+        [
+            t("branch.headers"),
+            Object.keys(b.headers ?? {}).length > 0 && h("span", { class: "mono small" }, pretty(b.headers)),
+        ],
+    ]);
+
 /** @param {any} tx @param {any} b @param {() => void} again */
 function branch(tx, b, again) {
+    const { own, rest, restTitle } = splitPayload(b);
     const call = findPending(tx, b.branch);
     const position = tx.branches.filter((/** @type {any} */ other) => other.step).indexOf(b) + 1;
     return h(
@@ -144,7 +184,7 @@ function branch(tx, b, again) {
             "div",
             { class: "row" },
             h("b", { class: "wrap" }, b.step ? t("step.declared", { n: position, name: b.step }) : b.branch),
-            badge(b.status),
+            drawBranchBadge(b),
             b.outcome && badge(b.outcome),
             h(
                 "span",
@@ -155,59 +195,14 @@ function branch(tx, b, again) {
         ),
         call?.url && h("div", { class: "mono small soft wrap" }, call.url),
         b.lastError && drawError(tx, b, call?.failure),
+        drawValue(t("payload.arguments"), own, "arguments"),
         b.resultKind && result(b),
+        call?.actions.length > 0 && h("div", { class: "row" }, drawCallButtons(tx, call, again)),
         h(
-            "div",
-            { class: "row" },
-            call && drawCallButtons(tx, call, again),
-            h(
-                "details",
-                { class: "grow" },
-                h("summary", { class: "small" }, t("branch.more")),
-                h(
-                    "div",
-                    { class: "stack" },
-                    b.payload !== null &&
-                        b.payload !== undefined &&
-                        h(
-                            "div",
-                            null,
-                            h("h3", null, t("payload")),
-                            h(
-                                "pre",
-                                { class: "text" },
-                                isSealed(b.payload) ? t("sealed") : pretty(b.payload),
-                            ),
-                        ),
-                    facts([
-                        ["ID", b.step && b.branch],
-                        [t("message.key"), isSealed(b.keyBase64) ? t("sealed") : b.keyBase64],
-                        [t("message.value"), isSealed(b.payloadBase64) ? t("sealed") : b.payloadBase64],
-                        [t("message.tombstone"), b.tombstone && t("message.noValue")],
-                        ...[
-                            "tryUrl",
-                            "confirmUrl",
-                            "cancelUrl",
-                            "actionUrl",
-                            "compensateUrl",
-                            "resource",
-                            "preparedId",
-                        ]
-                            .filter((n) => b[n])
-                            .map((n) => /** @type {[string, string]} */ ([n, b[n]])),
-                        [t("result.uses"), b.useResults?.join(", ")],
-                        [
-                            t("branch.retries"),
-                            `${span(b.retryBaseMs)} – ${span(b.retryCapMs)}${b.retryLimit ? ", " + t("branch.limit", { n: b.retryLimit }) : ""}`,
-                        ],
-                        [
-                            t("branch.headers"),
-                            Object.keys(b.headers ?? {}).length > 0 &&
-                                h("span", { class: "mono small" }, pretty(b.headers)),
-                        ],
-                    ]),
-                ),
-            ),
+            "details",
+            { "data-key": "more" },
+            h("summary", { class: "small" }, t("branch.more")),
+            h("div", { class: "stack" }, drawValue(restTitle, rest, "payload"), drawSettings(b)),
         ),
     );
 }
@@ -265,7 +260,7 @@ function drawTargets(tx) {
     if (tx.mode !== "MESSAGE" || !tx.branches?.length) return false;
     const urls = [...new Set(tx.branches.map((/** @type {any} */ b) => b.actionUrl))];
     return [
-        urls.slice(0, TARGETS_MAX).map((url) => h("div", { class: "mono small wrap" }, String(url))),
+        urls.slice(0, TARGETS_MAX).map((url) => h("div", null, drawUrl(String(url)))),
         urls.length > TARGETS_MAX && t("more", { n: urls.length - TARGETS_MAX }),
     ];
 }
@@ -301,6 +296,8 @@ export function transaction(_, xid) {
     let evidenceCard;
     /** @type {any} */
     let queue = null;
+    /** @type {any} */
+    let process = null;
     let markers = new Set();
     let closed = false;
 
@@ -321,13 +318,14 @@ export function transaction(_, xid) {
                 ? null
                 : await get(`/transaction/${encodeURIComponent(xid)}/freezes`, { limit: 20 });
             queue = await readQueue(fresh);
+            process = fresh.process ? await readProcess(fresh, process) : null;
             fresh.report = await readOwnReport(fresh);
             fresh.waits = [...(await readWaits([{ ...fresh, namespace: session.namespace }])).values()].flat();
             if (closed) return;
             markers = removeMarkers(fresh);
             tx = fresh;
             live ??= new Live({ xid, after: ALL }, (e) => {
-                if (e.event !== "gap") events.push(e);
+                if (e.event === "call" && e.attempts && e.outcome !== "success") events.push(e);
                 if (events.length > EVENTS_MAX) events.splice(0, EVENTS_MAX / 2);
                 again();
             });
@@ -342,7 +340,7 @@ export function transaction(_, xid) {
                           empty(
                               t("tx.unknown"),
                               xid,
-                              h("a", { class: "button", href: "#/transactions" }, t("tx.all")),
+                              h("a", { class: "button", href: link("transactions") }, t("tx.all")),
                           ),
                       )
                     : h("div", { class: "card" }, trouble(error, load)),
@@ -352,10 +350,9 @@ export function transaction(_, xid) {
     const again = gently(250, load);
 
     function draw() {
-        const begin = events.find((e) => e.event === "transaction");
-        const lost = begin === undefined || begin.timeMs > tx.createdUs / 1000 + 1;
-        const shown = events.filter((e) => !markers.has(e.branch));
-        const waiting = drawWaits(tx, tx.waits);
+        const calls = events.filter((e) => !markers.has(e.branch));
+        const progress = process && drawProcessStatus(tx, process, load);
+        const waiting = !(progress && process.current) && drawWaits(tx, tx.waits);
         fill(node, [
             h(
                 "div",
@@ -368,7 +365,7 @@ export function transaction(_, xid) {
                     tx.outcome && badge(tx.outcome),
                     tx.archived && drawArchivedMark(),
                     h("span", { class: "grow" }),
-                    h("div", { class: "row acts" }, drawButtons(tx, load)),
+                    h("div", { class: "row acts" }, process && drawSignalButton(tx, process, load), drawButtons(tx, load)),
                 ),
                 h(
                     "div",
@@ -380,7 +377,7 @@ export function transaction(_, xid) {
             drawArchiveNote(tx, load),
             tx.outcome && explanation(tx),
             drawDecider(tx, load),
-            drawStatus(tx, Boolean(waiting)),
+            progress || drawStatus(tx, Boolean(waiting)),
             waiting,
             tx.outcome === "IN_DOUBT" && (evidenceCard ??= evidence(xid, draw))(),
             h(
@@ -389,19 +386,20 @@ export function transaction(_, xid) {
                 h(
                     "div",
                     { class: "stack" },
-                    card(
-                        t("time"),
-                        h("div", { class: "body" }, gantt(tx, shown, lost)),
-                        lost && tx.branchCount > 0 && h("span", { class: "soft small" }, t("time.lost")),
-                    ),
+                    drawStory(tx, process ? listProcessLines(process) : listWorkflowLines(tx)),
+                    process
+                        ? drawJournal(process)
+                        : [
+                              !tx.detailsOmitted && (tx.steps ? drawSteps(tx) : drawBranches(tx, load)),
+                              card(t("time"), h("div", { class: "body" }, gantt(tx, calls))),
+                          ],
                     drawGraph(tx, tree, parent),
-                    !tx.detailsOmitted && (tx.steps ? drawSteps(tx) : drawBranches(tx, load)),
                 ),
                 h(
                     "div",
                     { class: "stack" },
                     tree?.nodes.length > 1 && family(tree, xid),
-                    tx.steps && !tx.detailsOmitted && drawWorkflow(tx),
+                    process ? drawProcess(tx, process) : tx.steps && !tx.detailsOmitted && drawWorkflow(tx),
                     drawBlockedMessages(tx, queue),
                     locks?.freezes.length > 0 && drawOwnLocks(locks),
                     card(
@@ -441,7 +439,7 @@ export function transaction(_, xid) {
                                 ),
                         ),
                     ),
-                    card(t("story"), story(tx, shown)),
+                    drawRecentCalls(tx, calls),
                 ),
             ),
         ]);

@@ -1,12 +1,12 @@
 /* All transactions, the newest first, live.  The filter is the address of the page. */
-import { get, query, session } from "./api.js";
+import { get, session } from "./api.js";
 import { drawArchiveNote } from "./archive.js";
 import { actOnMatching, actOnSelected } from "./bulk.js";
 import { fill, h } from "./dom.js";
 import { drawExportButton } from "./export.js";
 import { Live } from "./live.js";
 import { LongList } from "./list.js";
-import { mayAll } from "./me.js";
+import { mayAll, mayAnywhere } from "./me.js";
 import { nameNamespace } from "./namespaces.js";
 import { OUTCOMES, drawLegend } from "./outcome.js";
 import {
@@ -14,8 +14,10 @@ import {
     choice,
     empty,
     every,
+    findKind,
     gently,
     goTo,
+    link,
     linkTo,
     loading,
     middle,
@@ -25,7 +27,7 @@ import {
     trouble,
 } from "./parts.js";
 import { drawPeriod, readPeriod } from "./period.js";
-import { isEnded, readAllowed } from "./report.js";
+import { readAllowed } from "./report.js";
 import { Search, explainTrouble, identify } from "./search.js";
 import { ago, formatIso, fully, number, span, t, usesUtc } from "./text.js";
 import { drawWaitLine, readWaits } from "./waits.js";
@@ -44,7 +46,7 @@ const STATUSES = [
     "ROLLED_BACK",
     "STOPPED",
 ];
-const MODES = ["TCC", "XA", "AT", "SAGA", "MESSAGE", "WORKFLOW"];
+const MODES = ["TCC", "XA", "AT", "SAGA", "MESSAGE", "WORKFLOW", "PROCESS"];
 const NAMES = [
     "attention",
     "scope",
@@ -121,19 +123,19 @@ const drawCheckbox = (label, checked, change) =>
     );
 
 /**
- * A link for each status that some transaction has.
+ * A link for each status that some transaction has.  The counts do not tell the kinds of one mode apart.
  * @param {any[]} counts by mode and status
  * @param {Record<string, string>} filter
  */
 const drawCounts = (counts, { status: chosen, mode, scope }) =>
-    STATUSES.map((status) => {
-        const rows = counts.filter((c) => c.status === status && (!mode || c.mode === mode));
+    (mode ? [] : STATUSES).map((status) => {
+        const rows = counts.filter((c) => c.status === status);
         return (
             rows.length > 0 &&
             h(
                 "a",
                 {
-                    href: `#/transactions${query({ status, mode, scope })}`,
+                    href: link("transactions", { status, scope }),
                     title: t("tx.counts"),
                     "aria-current": status === chosen && "true",
                 },
@@ -147,10 +149,9 @@ const drawCounts = (counts, { status: chosen, mode, scope }) =>
 function row(tx, everywhere, waits) {
     const ended = tx.finishedUs > 0;
     const trouble = explainTrouble(tx);
-    const into = everywhere ? `?${new URLSearchParams({ namespace: tx.namespace })}` : "";
     return h(
         "a",
-        { href: linkTo(tx.xid) + into, class: "tx" },
+        { href: linkTo(tx.xid, tx.namespace), class: "tx" },
         h("span", { class: "tx-state" }, badge(tx.outcome || tx.status)),
         h(
             "span",
@@ -195,13 +196,34 @@ function row(tx, everywhere, waits) {
 }
 
 /**
- * The rows of one namespace are exported as the API gives them.
- * @param {Record<string, string>} filter
- * @param {any[]} selected none: all that match
+ * Give these rows their present values.  An event tells only the status, so an end counts once its time is known.
+ * @param {any[]} rows
  */
-async function* readExported(filter, selected) {
-    for await (const rows of selected.length > 0 ? [selected] : new Search(filter, 1000).readAll())
-        yield filter.scope ? rows : rows.map((/** @type {any} */ { namespace: _, ...tx }) => tx);
+async function updateRows(rows) {
+    const changing = rows.filter((tx) => tx.finishedUs === 0 || tx.outcome);
+    const current = await readAllowed(changing);
+    for (const tx of changing) {
+        const { actions: _, ...values } = current.get(identify(tx)) ?? {};
+        Object.assign(tx, values);
+    }
+}
+
+/**
+ * The rows that the list shows, even if they no longer match, and then those that it has yet to load.
+ * @param {Record<string, string>} filter
+ * @param {any[]} shown
+ * @param {boolean} isComplete there are no others
+ */
+async function* readExported(filter, shown, isComplete) {
+    /** @param {any} row */
+    const format = ({ namespace, ...tx }) => ({ ...tx, mode: findKind(tx), ...(filter.scope && { namespace }) });
+    const rows = [...shown],
+        keys = new Set(rows.map(identify));
+    await updateRows(rows);
+    yield rows.map(format);
+    if (isComplete) return;
+    for await (const page of new Search(filter, 1000).readAll())
+        yield page.filter((/** @type {any} */ tx) => !keys.has(identify(tx))).map(format);
 }
 
 /** @type {import("./app.js").Opens} */
@@ -263,11 +285,12 @@ export function transactions(first) {
         };
         const open = () =>
             selected.size > 0 ? actOnSelected([...selected], Boolean(now.scope), done) : actOnMatching(now, done);
+        const permission = now.scope && mayAnywhere("operator") ? {} : permit("operator");
         fill(actions, [
             selected.size > 0 &&
                 h("span", { class: "soft" }, t("many.selected", { n: number(selected.size) })),
             (selected.size > 0 || filtered) &&
-                h("button", { class: "many", onclick: open, ...(now.scope ? {} : permit("operator")) }, t("many")),
+                h("button", { class: "many", onclick: open, ...permission }, t("many")),
         ]);
         fill(head, [
             drawCheckbox(t("tx.select.all"), selected.size > 0, (on) => select(list.items, on)),
@@ -286,14 +309,13 @@ export function transactions(first) {
         const mine = turn,
             now = filter();
         const counted = !now.scope || mayAll("viewer");
-        const [found, current, data] = await Promise.all([
+        const [found, , data] = await Promise.all([
             readWaits(list.drawn),
-            readAllowed(list.drawn.filter((tx) => !isEnded(tx.status) || tx.outcome)).catch(() => []),
+            updateRows(list.drawn).catch(() => null),
             counted ? get("/transactions/counts", { all: Boolean(now.scope) }).catch(() => null) : null,
         ]);
         if (mine !== turn) return;
         waits = found;
-        for (const [key, { actions: _, ...tx }] of current) Object.assign(known.get(key), tx);
         fill(legend, drawLegend(list.items));
         fill(counts, drawCounts(data?.counts ?? [], now));
         list.draw();
@@ -437,7 +459,7 @@ export function transactions(first) {
                     h(
                         "a",
                         {
-                            href: `#/transactions${query({ ...view, scope: now.scope })}`,
+                            href: link("transactions", { ...view, scope: now.scope }),
                             "aria-current": name === findView(now) && "true",
                         },
                         t(`view.${name}`),
@@ -561,7 +583,7 @@ export function transactions(first) {
             drawExportButton(
                 "transactions",
                 [...EXPORTED, "namespace"],
-                () => readExported(filter(), [...selected]),
+                () => readExported(filter(), selected.size > 0 ? [...selected] : list.items, selected.size > 0 || complete),
                 () => ({ selected: selected.size, everywhere: Boolean(filter().scope) }),
             ),
         ),

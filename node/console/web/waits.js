@@ -1,13 +1,13 @@
 /* What unfinished transactions wait for, as the leader reports it. */
 import { send } from "./api.js";
 import { h } from "./dom.js";
-import { linkTo, nameBranch, time } from "./parts.js";
+import { link, linkTo, nameBranch, time } from "./parts.js";
 import { findPending, isEnded, isOfWhole, nameCall } from "./report.js";
 import { identify } from "./search.js";
 import { has, t } from "./text.js";
 
 /** These last until somebody does something. */
-const BLOCKING = new Set(["PAUSE", "BREAKER", "CALL_LIMIT", "CONNECTION", "LOCK", "ORDERING_KEY"]);
+const BLOCKING = new Set(["CLOSED", "PAUSE", "BREAKER", "CALL_LIMIT", "CONNECTION", "LOCK", "ORDERING_KEY"]);
 
 /**
  * The waits of these rows, by identify().  It lacks those that the leader did not report.
@@ -56,8 +56,8 @@ export function drawWaits(tx, waits) {
     const shown = waits.filter((w) => w.reason !== "OPERATOR" && w.reason !== "APPLICATION");
     /** @param {string} branch */
     const nameWaiter = (branch) => {
-        const call = findPending(tx, branch);
-        return call && isOfWhole(call) ? nameCall(tx, call) : nameBranch(tx, branch);
+        const call = tx.process ? tx.report?.pending[0] : findPending(tx, branch);
+        return call && (tx.process || isOfWhole(call)) ? nameCall(tx, call) : nameBranch(tx, branch);
     };
     /** @param {any} wait */
     const drawWait = (wait) =>
@@ -73,9 +73,9 @@ export function drawWaits(tx, waits) {
             wait.branch && h("span", { class: "soft small" }, t("wait.for", { name: nameWaiter(wait.branch) })),
             wait.sinceUs > 0 && h("span", { class: "soft small" }, t("wait.since"), " ", time(wait.sinceUs)),
             wait.untilUs > 0 && h("span", { class: "soft small" }, t("wait.until"), " ", time(wait.untilUs)),
-            wait.reason === "PAUSE" && h("a", { href: "#/quotas", class: "small" }, t("wait.pauses")),
+            wait.reason === "PAUSE" && h("a", { href: link("quotas"), class: "small" }, t("wait.pauses")),
             wait.reason === "BREAKER" &&
-                h("a", { href: "#/participants", class: "small" }, t("nav.participants")),
+                h("a", { href: link("participants"), class: "small" }, t("nav.participants")),
         );
     const tone = shown.some((w) => BLOCKING.has(w.reason)) ? "warn" : "";
     return shown.length > 0 && h("div", { class: `note waits-for ${tone}` }, shown.map(drawWait));

@@ -1,18 +1,7 @@
 /* A workflow has no branches that the cluster calls: the application runs its steps and records them. */
 import { h } from "./dom.js";
-import { badge, card, empty, facts, isSealed, pretty, time } from "./parts.js";
+import { badge, card, drawUrl, drawValue, empty, facts, time } from "./parts.js";
 import { t } from "./text.js";
-
-/** @param {string} title @param {any} value */
-const drawValue = (title, value) =>
-    value !== null &&
-    value !== undefined &&
-    h(
-        "div",
-        { class: "result" },
-        h("h3", null, title),
-        h("pre", { class: "text" }, isSealed(value) ? t("sealed") : pretty(value)),
-    );
 
 /**
  * As events and the timeline name a step.
@@ -36,6 +25,17 @@ const drawStep = (step) =>
         drawValue(t("result"), step.data),
     );
 
+/**
+ * @param {any} tx
+ * @returns {import("./story.js").Line[]}
+ */
+export const listWorkflowLines = (tx) =>
+    (tx.steps ?? []).map((/** @type {any} */ step) => ({
+        timeUs: step.recordedUs,
+        rank: -1,
+        what: [h("b", null, nameStep(step)), " ", badge(step.status, `step.${step.status}`)],
+    }));
+
 /** @param {any} tx */
 export const drawSteps = (tx) =>
     card(
@@ -52,10 +52,7 @@ export const drawWorkflow = (tx) =>
             { class: "body stack workflow" },
             facts([
                 [t("db.name"), tx.name],
-                [
-                    t("workflow.callback"),
-                    tx.callbackUrl && h("span", { class: "mono small" }, tx.callbackUrl),
-                ],
+                [t("workflow.callback"), drawUrl(tx.callbackUrl)],
                 [t("workflow.callbacks"), tx.callbackUrl && tx.callbacks],
                 [t("workflow.next"), tx.finishedUs === 0 && tx.nextCallbackUs > 0 && time(tx.nextCallbackUs)],
             ]),
