@@ -83,6 +83,9 @@ func (c *Client) askIdentity(ctx context.Context) (identity string, err error) {
 	if c.config.ClusterIdentity != "" {
 		return c.config.ClusterIdentity, nil
 	}
+	if len(c.nodes) == 0 {
+		return "", suggestFixture(errNoNode)
+	}
 	limit := attemptTimeout
 	if c.outage.isDown() {
 		limit = outageAttemptTimeout
@@ -110,7 +113,7 @@ func (c *Client) askIdentity(ctx context.Context) (identity string, err error) {
 			c.outage.noteFailure(node, c.nodes)
 		}
 	}
-	return "", &Error{Code: "UNREACHABLE", Message: "no node responds at " + strings.Join(c.nodes, ", "), Retryable: true}
+	return "", suggestFixture(&Error{Code: "UNREACHABLE", Message: "no node responds at " + strings.Join(c.nodes, ", "), Retryable: true})
 }
 
 // attempt sends a request to the node of that turn. The generation is nil unless an earlier attempt may have run.

@@ -159,7 +159,7 @@ type conclusion struct {
 
 func (c *Client) conclude(ctx context.Context, key rowKey, wait time.Duration) {
 	r := request{method: http.MethodPost, path: concludePath, body: conclusion{key.xid, key.branch, true}}
-	if wait > 0 {
+	if wait > 0 || c.test != nil { // a node is not idle while a conclusion is queued
 		awaited := r
 		awaited.wait, awaited.isUrgent = wait, true
 		if c.send(ctx, awaited) == nil {

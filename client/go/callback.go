@@ -62,6 +62,7 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 		http.Error(w, "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY", http.StatusUnauthorized)
 		return
 	}
+	ctx := continueTrace(r.Context(), r.Header)
 	key, op := rowKey{readID(r.Header, "Assent-Xid"), readID(r.Header, "Assent-Branch")}, r.Header.Get("Assent-Op")
 	isDone, hasUndone := true, false
 	var result json.RawMessage
@@ -69,14 +70,14 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 	case name == callerName && op == "query":
 		var theirs callPayload
 		if err = json.Unmarshal(body, &theirs); err == nil {
-			isDone, result, err = s.queryCaller(r.Context(), key, theirs)
+			isDone, result, err = s.queryCaller(ctx, key, theirs)
 		}
 	case name == processName:
-		hasUndone, err = s.serveProcess(r.Context(), r.Header, op, key, body)
+		hasUndone, err = s.serveProcess(ctx, r.Header, op, key, body)
 	case declared == nil:
 		err = fmt.Errorf("assent: this service has no step %s: declare it, or list it in FormerNames", name)
 	default:
-		hasUndone, err = s.runCallback(r.Context(), declared, op, key, body)
+		hasUndone, err = s.runCallback(ctx, declared, op, key, body)
 	}
 	if err == nil && hasUndone {
 		w.Header().Set("Assent-Work", "undone")
@@ -85,7 +86,7 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 	}
 	switch {
 	case err != nil: // an error of the application may contain business data
-		s.config.getLogger().ErrorContext(r.Context(), "assent: a callback has failed", "op", op, "step", name, "xid", key.xid, "error", err)
+		s.config.getLogger().ErrorContext(ctx, "assent: a callback has failed", "op", op, "step", name, "xid", key.xid, "error", err)
 		http.Error(w, fmt.Sprintf("the %s of the step %s has failed; see the service's log", op, name), http.StatusInternalServerError)
 	case result != nil:
 		writeJSON(w, http.StatusOK, fields{"step": "done", "result": storedResult{result}})

@@ -68,6 +68,9 @@ type caller[Tx any] struct {
 // If work, a step or the commit fails, the error is an *OutcomeError that matches the cause and ErrRolledBack. It
 // matches ErrUnknown instead if any work may have committed.
 func (s *Service[Tx]) Transaction(ctx context.Context, work func(context.Context, Tx) error, options ...TransactionOption) error {
+	if isJoined, err := s.joinCheck(ctx, work); isJoined {
+		return err
+	}
 	if outer := findTransaction(ctx); outer != nil && !outer.read().isEnded {
 		return errors.New("assent: Transaction cannot run within another transaction or a joined request")
 	}

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"assent/internal/hook"
 )
 
 const (
@@ -15,6 +17,8 @@ const (
 	attemptTimeout = requestTimeout / 3
 	maxPause       = time.Second
 )
+
+var errNoNode = errors.New("assent: no node is given: set ASSENT_ENDPOINTS")
 
 type fields = map[string]any
 
@@ -60,6 +64,8 @@ type Client struct {
 	background activity
 	life       context.Context // of the requests in the background
 	endLife    context.CancelFunc
+
+	test *hook.Target // nil unless assenttest has replaced the settings
 }
 
 // NewClient checks the settings. It makes no request.
@@ -74,9 +80,11 @@ func NewClient(config Config) (*Client, error) {
 	}
 	transport := &http.Transport{TLSClientConfig: config.TLS, MaxIdleConnsPerHost: 64, IdleConnTimeout: 5 * time.Second, DisableCompression: true}
 	c := &Client{config: config, nodes: nodes, http: transport}
-	c.life, c.endLife = context.WithCancel(context.Background())
+	c.beginLife()
 	return c, nil
 }
+
+func (c *Client) beginLife() { c.life, c.endLife = context.WithCancel(context.Background()) }
 
 // Format prints the settings of a Client or a Service without their secrets.
 func (c *Client) Format(state fmt.State, verb rune) { c.config.Format(state, verb) }
@@ -89,7 +97,7 @@ func (c *Client) Do(ctx context.Context, method, path string, body, data any) er
 
 func (c *Client) encode(ctx context.Context, r request) (encoded *encodedRequest, err error) {
 	if len(c.nodes) == 0 {
-		return nil, errors.New("assent: no node is given: set ASSENT_ENDPOINTS")
+		return nil, suggestFixture(errNoNode)
 	}
 	encoded = &encodedRequest{method: r.method, path: r.path, trace: http.Header{}, wait: r.wait, isUrgent: r.isUrgent,
 		end: time.Now().Add(requestTimeout + r.wait), generation: c.generation.Load()}

@@ -29,8 +29,8 @@ type Config struct {
 	TLS *tls.Config
 	// Resource is the name under which the database is registered. Only the outbox needs it.
 	Resource string
-	// InjectTrace sets the W3C headers of the context's trace. By default they are those of the request that
-	// Service.Handler is serving.
+	// InjectTrace sets the W3C headers of the context's trace. By default they are those of OpenTelemetry's span if
+	// assentotel is imported, or else those of the request or message that is being served.
 	InjectTrace func(context.Context, http.Header)
 	// Logger gets the failures of callbacks and of work in the background. By default it is slog.Default().
 	Logger *slog.Logger
@@ -83,7 +83,7 @@ func (c Config) complete() (Config, error) {
 		c.Keys = readList("ASSENT_PROPAGATION_KEY")
 	}
 	if c.InjectTrace == nil {
-		c.InjectTrace = injectReceivedTrace
+		c.InjectTrace = injectTrace
 	}
 	c.Keys = append([]string(nil), c.Keys...) // the caller's slice stays unchanged
 	for i, key := range c.Keys {

@@ -37,10 +37,13 @@ func (s *Service[Tx]) Consume(ctx context.Context, consumer string, headers map[
 			"with at most 128 bytes; the consumer's name may have 119")
 	}
 	collected := collectOptions(options)
-	return s.consume(ctx, key, collected.keepSeconds, collected, work)
+	return s.consume(continueTrace(ctx, header), key, collected.keepSeconds, collected, work)
 }
 
 func (s *Service[Tx]) consume(ctx context.Context, key rowKey, token int64, options callerOptions, work func(context.Context, Tx) error) error {
+	if isJoined, err := s.joinCheck(ctx, work); isJoined {
+		return err
+	}
 	if _, err := s.locate(ctx); err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package assent
 
 import (
 	"context"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +14,7 @@ type (
 	joinKey        struct{} // *JoinedRequest: the request which is being served
 	traceKey       struct{} // http.Header: that of the request which is being served
 	clusterKey     struct{} // cluster: replaces the real one in CheckSteps
+	checkKey       struct{} // bool: the context is that of the work of CheckSteps, which may open a transaction
 )
 
 // scope is the context of the application's function. Its transaction is nil in a step or callback.
@@ -32,20 +32,6 @@ func (s *scope) Value(key any) any {
 		return s.local
 	}
 	return s.Context.Value(key)
-}
-
-var traceHeaders = []string{"traceparent", "tracestate"}
-
-func injectReceivedTrace(ctx context.Context, header http.Header) {
-	received, ok := ctx.Value(traceKey{}).(http.Header)
-	if !ok {
-		return
-	}
-	for _, name := range traceHeaders {
-		if value := received.Get(name); value != "" {
-			header.Set(name, value)
-		}
-	}
 }
 
 // detach returns the context for a clean-up, which must also follow a cancellation.

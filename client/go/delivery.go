@@ -96,7 +96,9 @@ func (s *Service[Tx]) parseDelivery(header http.Header, body []byte) (d delivery
 // to the broker if HandleStep returns nil, and otherwise have it delivered again.
 func HandleStep[Tx, A, R any](ctx context.Context, s *Service[Tx], headers map[string]string, body []byte,
 	action func(context.Context, Tx, A) (R, error), compensate func(context.Context, Tx, Call[A, R]) error) error {
-	d, err := s.parseDelivery(makeHeader(headers), body)
+	header := makeHeader(headers)
+	ctx = continueTrace(ctx, header)
+	d, err := s.parseDelivery(header, body)
 	if err != nil {
 		return err
 	}

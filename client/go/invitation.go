@@ -52,7 +52,7 @@ func (c *Client) Invite(ctx context.Context, method, target string) (_ *Invitati
 	if t == nil {
 		return nil, nil
 	} else if len(c.config.Keys) == 0 {
-		return nil, errNoKey
+		return nil, suggestFixture(errNoKey)
 	}
 	safeMethods := []string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}
 	i := &Invitation{t: t, isSafe: slices.Contains(safeMethods, method)}

@@ -47,9 +47,9 @@ func (s *Service[Tx]) findGuardTable(ctx context.Context) (table guardTable, fou
 	return table, found, err
 }
 
-func (s *Service[Tx]) runStatement(ctx context.Context, statement string) error {
+func (s *Service[Tx]) runStatement(ctx context.Context, statement string, args ...any) error {
 	return s.runLocal(ctx, localPlan{}, func(ctx context.Context, l *local[Tx]) error {
-		_, err := l.exec(ctx, statement)
+		_, err := l.exec(ctx, statement, args...)
 		return err
 	})
 }

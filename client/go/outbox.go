@@ -194,6 +194,10 @@ func encodePayload(payload any, hasKey bool) (text, bytes any, err error) {
 }
 
 func (s *Service[Tx]) insertRow(ctx context.Context, l *local[Tx], m message, payload any, parent, parentBranch *string) (string, error) {
+	if ctx.Value(clusterKey{}) != nil && !s.isRecording() { // CheckSteps sends nothing
+		_, _, err := encodePayload(payload, m.key != nil)
+		return drawID("checked-", 6), err
+	}
 	table, err := s.findTable(ctx, l)
 	if err != nil {
 		return "", err
@@ -246,6 +250,6 @@ func (s *Service[Tx]) notifyLeader() {
 				s.config.getLogger().Error("assent: messages may not be delivered", "resource", s.config.Resource, "error", err)
 			}
 		}
-		time.Sleep(notifyPause)
+		sleep(ctx, notifyPause)
 	})
 }

@@ -16,6 +16,7 @@ const (
 	processName       = "assent-process"
 	processScheme     = "process:"
 	maxProcessIDBytes = 120
+	maxWait           = time.Minute // of one request
 )
 
 // Signal names an event for which a process can wait, and whose value has the type V:
@@ -207,12 +208,16 @@ func (p *Process[Tx, I, R]) submit(ctx context.Context, verb, id string, body fi
 	if l := s.findLocal(ctx); tx == nil && l != nil {
 		tx = &l.tx
 	}
+	writeRow := func(ctx context.Context, tx Tx) error {
+		return s.Send(ctx, tx, processScheme+verb, body, Key(processScheme+id), Independent())
+	}
 	switch {
 	case tx != nil:
-		_, err := s.sendRow(ctx, *tx, processScheme+verb, body, []SendOption{Key(processScheme + id), Independent()})
-		return err
+		return writeRow(ctx, *tx)
 	case ctx.Value(localKey{}) != nil:
 		return errors.New("assent: the transaction of this context has ended, or belongs to another service than the process")
+	case s.isRecording():
+		return s.runLocal(ctx, localPlan{}, func(ctx context.Context, l *local[Tx]) error { return writeRow(ctx, l.tx) })
 	}
 	return s.Do(ctx, http.MethodPost, "/process/"+verb, body, nil)
 }
@@ -245,14 +250,13 @@ type JournalEntry struct {
 }
 
 // Status returns the state of the process, after waiting up to wait for its end. The error has the code TXN_NOT_FOUND
-// if the cluster does not know it.
+// if the cluster does not know it by then.
 func (p *Process[Tx, I, R]) Status(ctx context.Context, id string, wait time.Duration) (state ProcessState[R], err error) {
 	var found struct {
 		ProcessState[R]
 		Result json.RawMessage
 	}
-	err = p.service.send(ctx, request{method: http.MethodGet, path: "/process/" + url.PathEscape(id), wait: wait, data: &found})
-	if err != nil {
+	if err = p.service.awaitProcess(ctx, id, wait, &found); err != nil {
 		return state, err
 	} else if found.Name != p.declared.name {
 		return state, fmt.Errorf("assent: the id %s belongs to the process %s, not to %s", id, found.Name, p.declared.name)
@@ -263,4 +267,27 @@ func (p *Process[Tx, I, R]) Status(ctx context.Context, id string, wait time.Dur
 		}
 	}
 	return state, err
+}
+
+// awaitProcess also waits for a start whose row the leader has not read yet, and for longer than one request may.
+func (c *Client) awaitProcess(ctx context.Context, id string, wait time.Duration, data any) error {
+	end := time.Now().Add(wait)
+	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
+		var view json.RawMessage
+		var state State
+		err := c.send(ctx, request{method: http.MethodGet, path: "/process/" + url.PathEscape(id), wait: min(time.Until(end), maxWait), data: &view})
+		if err == nil {
+			err = json.Unmarshal(view, &state)
+		}
+		isPending := hasCode(err, "TXN_NOT_FOUND") || (err == nil && state.Status != "COMMITTED" && state.Status != "ROLLED_BACK")
+		if !isPending || time.Until(end) <= 0 {
+			if err != nil {
+				return err
+			}
+			return json.Unmarshal(view, data)
+		}
+		if !sleep(ctx, min(pause, time.Until(end))) {
+			return ctx.Err()
+		}
+	}
 }

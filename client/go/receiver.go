@@ -59,16 +59,17 @@ func Receive[Tx, A, R any](s *Service[Tx], action func(context.Context, Tx, A) (
 		if _, takesBytes := any(*new(A)).([]byte); takesBytes {
 			d.payload, _ = json.Marshal([]byte(d.payload))
 		}
+		ctx := continueTrace(r.Context(), r.Header)
 		if r.Header.Get("Assent-Mode") == "MESSAGE" && d.report.Op == "action" {
 			d.report.Outcome = "success"
-			err = s.consume(r.Context(), d.key, d.report.Token, callerOptions{}, func(ctx context.Context, tx Tx) error {
+			err = s.consume(ctx, d.key, d.report.Token, callerOptions{}, func(ctx context.Context, tx Tx) error {
 				_, err := functions.action(ctx, tx, d.payload)
 				return err
 			})
 		} else {
-			err = s.runDelivery(r.Context(), &d, functions.refuseControlWords())
+			err = s.runDelivery(ctx, &d, functions.refuseControlWords())
 		}
-		s.respondToCall(r.Context(), w, d, err)
+		s.respondToCall(ctx, w, d, err)
 	})
 }
 

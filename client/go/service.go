@@ -86,7 +86,7 @@ func (s *Service[Tx]) canDecide() bool { return s.config.URL != "" && len(s.conf
 // checkCallbacks fails if the cluster could not call this service.
 func (s *Service[Tx]) checkCallbacks(ctx context.Context) error {
 	if !s.canDecide() && ctx.Value(clusterKey{}) == nil {
-		return errors.New("assent: set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY")
+		return suggestFixture(errors.New("assent: set ASSENT_SERVICE_URL, at which the nodes reach this service, and ASSENT_PROPAGATION_KEY"))
 	}
 	return nil
 }

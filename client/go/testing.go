@@ -27,9 +27,9 @@ type simulation[Tx any] struct {
 // runCallback has none of the values of the caller's context, like a call of the cluster.
 func (m *simulation[Tx]) runCallback(op string, step *registration) {
 	body, err := json.Marshal(fields{"payload": step.Payload, "resultKind": "JSON", "result": m.results[step.Branch]})
-	declared := m.service.findStep(step.Step)
+	ctx, declared := context.WithValue(context.Background(), clusterKey{}, cluster(m)), m.service.findStep(step.Step)
 	for i := 0; i < 2 && err == nil && (op == "cancel" || declared.confirm != nil); i++ {
-		_, err = m.service.runCallback(context.Background(), declared, op, rowKey{step.XID, step.Branch}, body)
+		_, err = m.service.runCallback(ctx, declared, op, rowKey{step.XID, step.Branch}, body)
 	}
 	if err != nil && m.failure == nil {
 		m.failure = fmt.Errorf("assent: the %s of the step %s has failed: %w", op, step.Step, err)
@@ -45,7 +45,7 @@ func (m *simulation[Tx]) conclude(context.Context, rowKey, time.Duration) {
 }
 
 // send confirms no announcement, so the caller delegates.
-func (m *simulation[Tx]) send(_ context.Context, r request) error {
+func (m *simulation[Tx]) send(ctx context.Context, r request) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch r.path {
@@ -66,18 +66,46 @@ func (m *simulation[Tx]) send(_ context.Context, r request) error {
 		for _, step := range slices.Backward(m.steps) {
 			m.runCallback("cancel", step)
 		}
+		if s := m.service; s.isRecording() { // the messages that have waited for the commit
+			return s.runStatement(ctx, "delete from "+s.test.RecordingTable+" where parent = ?", r.body.(fields)["xid"])
+		}
 	}
 	return nil
+}
+
+// joinCheck runs a transaction that the work of CheckSteps opens within the one that CheckSteps has begun.
+func (s *Service[Tx]) joinCheck(ctx context.Context, work func(context.Context, Tx) error) (isJoined bool, err error) {
+	if ctx.Value(checkKey{}) != true {
+		return false, nil
+	}
+	l := s.findLocal(ctx)
+	if l == nil || l.role != roleCaller {
+		return false, nil
+	}
+	t := l.scope.transaction
+	if err = work(context.WithValue(ctx, checkKey{}, false), l.tx); err == nil {
+		err = t.read().failure
+	}
+	if err != nil {
+		t.update(func(p *progress) { p.fail(err) })
+		return true, &OutcomeError{t.xid, ErrRolledBack, err}
+	}
+	return true, nil
 }
 
 // CheckSteps tests the steps of a service with its database, but without a cluster. It runs work as a transaction
 // whose commit fails, and returns an error unless the compensations restore the state that observe reads. It then
 // commits work, and returns the state after the confirms. Work must call a step, and no other service.
+//
+// Work may call Transaction or Consume with its context, which then share that transaction. Its messages and processes
+// are discarded, unless assenttest.Record records them.
 func CheckSteps[Tx, State any](ctx context.Context, s *Service[Tx], work func(context.Context, Tx) error,
 	observe func() State) (State, error) {
 	run := func(mayCommit bool) error {
 		simulated := &simulation[Tx]{service: s, mayCommit: mayCommit, results: map[string]any{}}
-		err := s.Transaction(context.WithValue(ctx, clusterKey{}, cluster(simulated)), work)
+		err := s.Transaction(context.WithValue(ctx, clusterKey{}, cluster(simulated)), func(ctx context.Context, tx Tx) error {
+			return work(context.WithValue(ctx, checkKey{}, true), tx)
+		})
 		if simulated.failure != nil {
 			return simulated.failure
 		} else if err == nil && len(simulated.steps) == 0 {

@@ -22,8 +22,14 @@ with Postgres() as server, Cluster(build) as cluster:
                    "NODE_ADDRESS": f"127.0.0.1:{cluster.nodes[0].ports['http']}",
                    "SPECIFICATION": str(SOURCES / "docs/reference/core-protocol.md")}
     if "go" in languages:
-        for folder in SOURCES / "client/go", HERE / "go":
-            subprocess.run(["go", "test", "-race", "-count=1", "-vet=off", "-timeout=15m", "./..."], cwd=folder, check=True)
+        server.execute("create database go_fixture")
+        with MySql() as mariadb:
+            url = f"postgres://{server.user}@{server.address}/go_fixture"
+            fixture = {"ASSENTD": str(build / "node/assentd"), "DATABASE_URL": url, "FIXTURE_POSTGRESQL": url,
+                       "FIXTURE_MARIADB": f"{mariadb.user}@tcp({mariadb.address})/{mariadb.database}"}
+            for folder in SOURCES / "client/go", HERE / "go", SOURCES / "tests/projects/go":
+                subprocess.run(["go", "test", "-race", "-count=1", "-vet=off", "-timeout=15m", "./..."], cwd=folder,
+                               env=os.environ | fixture, check=True)
     if "typescript" in languages:
         with MySql() as mariadb:
             cluster.call("PUT", "/resource/shop-mariadb", mariadb.resource)

@@ -102,7 +102,7 @@ fi
 if [ "$part" != tidy ] && [ -n "$(matching '^client/typescript/')" ]; then
     check 'tsc and eslint, the library' "$build/typescript" npm run --silent lint --prefix
 fi
-check 'gofmt, go vet and staticcheck' "$(matching '^(client|tests/conformance)/.*/go\.mod$' | xargs -r dirname)" tests/lint/go.sh
+check 'gofmt, go vet and staticcheck' "$(matching '^(client|tests/(conformance|projects))/.*/go\.mod$' | xargs -r dirname)" tests/lint/go.sh
 
 if [ -n "$tidy" ]; then
     say clang-tidy

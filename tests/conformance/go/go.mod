@@ -7,6 +7,7 @@ require (
 	assent/assentconnect v0.7.0
 	assent/assentgorm v0.7.0
 	assent/assentgrpc v0.7.0
+	assent/assentotel v0.7.0
 	assent/assentsqlx v0.7.0
 	connectrpc.com/connect/v2 v2.2.0
 	github.com/gin-gonic/gin v1.13.0
@@ -14,6 +15,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/labstack/echo/v5 v5.5.0
+	go.opentelemetry.io/otel/trace v1.48.0
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 	gorm.io/driver/mysql v1.6.1
@@ -26,6 +28,7 @@ require (
 	github.com/bytedance/gopkg v0.1.3 // indirect
 	github.com/bytedance/sonic v1.15.0 // indirect
 	github.com/bytedance/sonic/loader v0.5.0 // indirect
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/cloudwego/base64x v0.1.6 // indirect
 	github.com/coder/websocket v1.8.15 // indirect
 	github.com/gabriel-vasile/mimetype v1.4.13 // indirect
@@ -52,6 +55,7 @@ require (
 	github.com/twitchyliquid64/golang-asm v0.15.1 // indirect
 	github.com/ugorji/go/codec v1.3.1 // indirect
 	go.mongodb.org/mongo-driver/v2 v2.5.0 // indirect
+	go.opentelemetry.io/otel v1.48.0 // indirect
 	golang.org/x/arch v0.25.0 // indirect
 	golang.org/x/crypto v0.60.0 // indirect
 	golang.org/x/net v0.64.0 // indirect
@@ -68,3 +72,5 @@ replace (
 	assent/assentgrpc => ../../../client/go/assentgrpc
 	assent/assentsqlx => ../../../client/go/assentsqlx
 )
+
+replace assent/assentotel => ../../../client/go/assentotel

@@ -1,0 +1,57 @@
+package assent
+
+import (
+	"fmt"
+	"testing"
+
+	"assent/internal/hook"
+)
+
+func init() {
+	hook.Open = func(service any) hook.Service { return service.(interface{ openForTest() hook.Service }).openForTest() }
+}
+
+func (s *Service[Tx]) openForTest() hook.Service {
+	return hook.Service{Database: s.db, Resource: s.config.Resource, Redirect: s.redirect}
+}
+
+// redirect also works for a service that the application has created long before the test.
+func (s *Service[Tx]) redirect(target hook.Target) (restore func()) {
+	config, nodes, earlier := s.config, s.nodes, s.test
+	changed := Config{Endpoints: target.Endpoints, Keys: []string{target.Key}, URL: target.URL, Resource: target.Resource,
+		Application: config.Application, InjectTrace: config.InjectTrace, Logger: config.Logger}
+	changedNodes, _ := changed.listNodes() // the fixture has reached them
+	s.reconfigure(changed, changedNodes, &target)
+	return func() { s.reconfigure(config, nodes, earlier) }
+}
+
+func (s *Service[Tx]) reconfigure(config Config, nodes []string, target *hook.Target) {
+	s.stop()
+	s.activity.wait()
+	s.flush()
+	s.endLife()
+	s.background.wait()
+	s.beginLife()
+	s.config, s.nodes, s.test = config, nodes, target
+	s.identity.forget()
+	s.generation.Store(nil)
+	s.outage.noteResponse()
+	s.guardTable.forget() // the test may have a new schema
+	s.nextLocateMs.Store(0)
+	s.clusterRow.forget()
+	s.table.forget()
+	s.isReachable.Store(target != nil && len(nodes) > 0)
+	if s.isRecording() {
+		s.table.value.Store(&outboxTable{target.RecordingTable, "recorded-"})
+	}
+}
+
+func (c *Client) isRecording() bool { return c.test != nil && c.test.RecordingTable != "" }
+
+// suggestFixture adds the remedy to the error of a test that lacks a node.
+func suggestFixture(err error) error {
+	if !testing.Testing() {
+		return err
+	}
+	return fmt.Errorf("%w; a test gets a node from assenttest.Start, and can do without one with assenttest.Record and CheckSteps", err)
+}
