@@ -1,5 +1,6 @@
 """What the conformance suite leaves to this library's processes: synchronous sessions, types, tenants and misuse."""
 import asyncio
+import contextlib
 import contextvars
 import dataclasses
 import re
@@ -7,14 +8,18 @@ import threading
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
+import django.conf
+import django.db
 import pytest
 import sqlalchemy
 from processes import free_ports, until
 from servers import SOURCES
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from test_steps import Shop as WebShop
 
 import assent
+import assent.django
 
 tenant = contextvars.ContextVar("tenant", default="")
 GO = assent.Signal("go")
@@ -252,6 +257,27 @@ def test_a_command_must_share_the_outcome_of_its_surroundings(shop, assent_clust
     assert [one["xid"] for one in found] == ["deliberate"]
     with pytest.raises(assent.Error, match="a process of the name idle"):
         without_outbox.status("deliberate")
+
+
+def test_django_serves_a_large_journal_and_refuses_a_call_in_atomic(assent_node, postgresql, monkeypatch):
+    web, is_enclosed = WebShop("wsgi-psycopg-postgresql", postgresql, assent_node.url), True
+
+    def echo(text: str) -> str:
+        return text
+
+    def work(run, text: str) -> int:
+        with django.db.transaction.atomic("steps") if is_enclosed else contextlib.nullcontext():
+            return len(run.call(echo, text))
+
+    monkeypatch.setattr(django.conf.settings, "DATA_UPLOAD_MAX_MEMORY_SIZE", 1000, raising=False)
+    monkeypatch.setattr(work, "__module__", "test_steps")  # as in ASSENT_STEPS
+    with web.serve_django():
+        monkeypatch.setattr(web.steps, "_is_serving", False)
+        process = assent.django.process(web.client, using="steps")(work)
+        process.start(web.account, "x" * 2000)
+        assert "must commit by itself" in await_error(process, web.account)
+        is_enclosed = False
+        assert process.status(web.account, wait=120).result == 2000
 
 
 def test_bad_declarations_and_arguments_are_refused():

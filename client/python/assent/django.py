@@ -36,7 +36,7 @@ from ._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, r
 from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from ._services.votes import VOTE_HEADERS
 from ._steps.declaration import CALLER, PROBE, Options
-from ._steps.steps import PATH
+from ._steps.steps import BODY_BYTES_MAX, PATH
 
 __all__ = ["JoinMiddleware", "participant", "process", "read_request", "saga_step", "tcc_step"]
 
@@ -275,7 +275,8 @@ class JoinMiddleware:
             _get_steps()._maintenance.start(self._client._transport)
         found = PATH.search(request.path_info) if self._has_url else None
         if found and (self._steps or found[1] in (CALLER, PROBE)):
-            answer = run(_get_steps()._respond(found[1], read_request(request)))
+            body = request.read(BODY_BYTES_MAX)  # a journal may exceed DATA_UPLOAD_MAX_MEMORY_SIZE
+            answer = run(_get_steps()._respond(found[1], _convert_request(request, body)))
             return HttpResponse(answer.body, status=answer.status, headers=answer.list_headers())
         if is_joined_already(request.META, request.headers):
             return self._get_response(request)

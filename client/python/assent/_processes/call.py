@@ -9,7 +9,7 @@ import json
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-from .._errors import Refused
+from .._errors import Error, Refused
 from .._protocol.requests import format_reason
 from .._protocol.state import State
 from .._protocol.transport import Transport
@@ -19,6 +19,7 @@ from .._transactions.decided import DecidedTransaction
 from .._transactions.root import FailedStep
 
 CAUSES_MAX = 20
+ENCLOSED = "a call must commit by itself, but a transaction such as atomic() is open around it"
 
 Advance = Callable[[dict[str, Any]], Awaitable[Mapping[str, Any]]]
 
@@ -42,6 +43,8 @@ class CallTransaction(DecidedTransaction):
         return self.state.status == "COMMITTED"
 
     async def _open(self) -> None:
+        if self._caller.is_enclosed:
+            raise Error("INVALID", ENCLOSED)
         query = await self._caller.prepare_call(await self._fetch_cluster(), self._transport)
         own = {"xid": self.xid, "branch": query.branch, "queryUrl": query.url, "signingKey": query.signing_key}
         begun = await self._advance({**self._call_fields, **own, "payload": query.payload})
