@@ -1,6 +1,7 @@
 // Starts `assentd dev` for the fixture.
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
@@ -25,7 +26,7 @@ function findProgram(): string {
   return "assentd";
 }
 
-/** The node also ends with this process, which holds its input. */
+/** The node does not keep this process alive, and ends with it. */
 export async function startNode(): Promise<DevelopmentNode> {
   const program = findProgram();
   const child = spawn(program, ["dev", "--port", "0", "--json", "--until-stdin-closes"]);
@@ -33,7 +34,9 @@ export async function startNode(): Promise<DevelopmentNode> {
   child.stderr.setEncoding("utf8").on("data", (text: string) => (log = (log + text).slice(-MAX_LOG_LENGTH)));
   child.on("error", ({ message }) => (log = `${message}; install assent-server, or set ASSENTD to the program's path`));
   const ended = new Promise((resolve) => child.on("close", resolve));
+  const handles = [child, child.stdout as Socket, child.stderr as Socket];
   const stop = async (): Promise<void> => {
+    for (const handle of handles) handle.ref();
     child.stdin.destroy();
     await ended;
   };
@@ -43,6 +46,7 @@ export async function startNode(): Promise<DevelopmentNode> {
     ended.then(() => ""),
   ]);
   clearTimeout(timer);
+  for (const handle of handles) handle.unref();
   try {
     return { endpoints: (JSON.parse(line) as DevelopmentNode).endpoints, [Symbol.asyncDispose]: stop };
   } catch {

@@ -91,6 +91,7 @@ async function attachService(
     serveRequest(core, request, response, () => respond(response, [404, "the service has no receiver at this path"])),
   );
   await once(server.listen(0, "127.0.0.1"), "listening");
+  server.unref().on("connection", (socket) => socket.unref());
   cleanup.defer(() => server.close().closeAllConnections());
   const url = `http://${host}:${(server.address() as AddressInfo).port}`;
   const { keys } = core.client.settings;
@@ -175,7 +176,12 @@ export async function useAssent(
   cleanup.defer(() => void (hasFixture = false));
   try {
     const node = await openFixture(cores, options, cleanup);
-    hooks.beforeEach(() => node.reset());
+    // A test may wait for nothing but a callback. A file without tests runs no hook, and must end nevertheless.
+    const keepAlive = cleanup.use(setInterval(() => undefined, REQUEST_OPTIONS.timeoutMs).unref());
+    hooks.beforeEach(() => {
+      keepAlive.ref();
+      return node.reset();
+    });
     after(() => cleanup.disposeAsync());
     return node;
   } catch (error) {

@@ -1,9 +1,11 @@
 // The fixture, the helpers without a cluster, and traces. ./test runs these tests with ASSENTD.
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
+import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { test } from "node:test";
+import { promisify } from "node:util";
 
 import { trace } from "@opentelemetry/api";
 import { NodeTracerProvider } from "@opentelemetry/sdk-trace-node";
@@ -85,6 +87,13 @@ test("the fixture uses a given node, but no other kind of node", async (t) => {
   await service.transaction(() => book("given"));
   assert.deepEqual(service.client.settings.endpoints, [`http://${given.endpoints}`]);
   await hooks.end();
+});
+
+test("a file without tests ends", async () => {
+  const file = `import { Service } from "assent"; import { useAssent } from "assent/testing";
+    await useAssent({ beforeEach() {}, after() {} }, new Service({ dialect: "postgresql" })); console.log("started")`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", file], { timeout: 120_000 });
+  assert.equal(stdout, "started\n");
 });
 
 test("a step without a node names the fixture", async () => {
