@@ -127,8 +127,13 @@ def change_run(request, **fields):
 
 
 def intercept_advance(shop, id, member, handle, times=1):
-    """Takes the requests of a run that have this member."""
-    return shop.uplink.intercept("/process/advance", handle, times,
+    """Takes the requests of a run that have this member.  A made-up response names its cluster, as a node's does."""
+    def respond(request):
+        response = handle(request)
+        names = {name: value for name, value in request.headers.items() if name.startswith("assent-cluster")}
+        return response and dataclasses.replace(response, headers=names | response.headers)
+
+    return shop.uplink.intercept("/process/advance", respond, times,
                                  lambda request: request.json()["xid"] == id and request.json().get(member) is not None)
 
 
