@@ -17,6 +17,7 @@
     <module>assent-spring-boot-web</module>
     <module>assent-spring-boot</module>
     <module>assent-spring-boot-starter</module>
+    <module>assent-junit</module>
   </modules>
 
   <properties>

@@ -7,6 +7,7 @@
     java.py BUILD CACHE brokers [ORDERS]          follows docs/tutorial/brokers.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
+    java.py BUILD CACHE fixture [CLASS...]        runs those of @AssentTest, in fixture/src/ and in the example project
     java.py BUILD CACHE matrix [VERSION...]       runs those of the starter with each Spring Boot version; by default the oldest
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
@@ -26,6 +27,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
+EXAMPLE = SOURCES / "tests/projects/java"
 sys.path.append(str(HERE.parent / "lib"))
 from brokers import Kafka, RabbitMq  # noqa: E402
 from chain.chain import run_chain  # noqa: E402
@@ -120,6 +122,7 @@ def build_class_path(home, folder, boot, project):
                         f"-Dboot.version={boot}", *profiles, f"-Dmdep.outputFile={home}/classpath"], check=True)
         (home / "resolved").write_text(poms)
     jars, sources = (home / "classpath").read_text(), sorted(project.glob("src/**/*.java"))
+    sources += sorted(EXAMPLE.glob("src/**/*.java")) if project.name == "fixture" else []
     if not is_current(home / "compiled", digest(*sources) + digest_library()):
         shutil.rmtree(home / "classes", ignore_errors=True)
         subprocess.run(["javac", *(f"-J{option}" for option in QUICK_START), "-proc:none", "-parameters", "-encoding", "UTF-8",
@@ -167,11 +170,32 @@ def run_suite(build, cache, folder, classes, project=HERE):
             environment |= {"TEST_POOLER_PORT": str(servers.start_pooler()), "TEST_MYSQL_PORT": str(servers.start_mysql(mysqld))}
         else:
             print("SKIPPED: JTA on MySQL and behind PgBouncer, because ASSENT_MYSQLD does not name MySQL's mysqld", flush=True)
-        selection = [f"--include-classname=.*{name}" for name in classes]
-        subprocess.run(["java", *QUICK_START, "-Xmx768m", "-cp", path,
-                        "org.junit.platform.console.ConsoleLauncher", "execute",
-                        f"--scan-classpath={path.split(':')[0]}", *selection, "--fail-if-no-tests", "--disable-banner",
-                        "--disable-ansi-colors", "--details-theme=ascii"], check=True, cwd=folder, env=environment)
+        run_junit(path, classes, folder, environment)
+
+
+def run_junit(path, classes, folder, environment):
+    selection = [f"--include-classname=.*{name}" for name in classes]
+    subprocess.run(["java", *QUICK_START, "-Xmx768m", "-cp", path,
+                    "org.junit.platform.console.ConsoleLauncher", "execute",
+                    f"--scan-classpath={path.split(':')[0]}", *selection, "--fail-if-no-tests", "--disable-banner",
+                    "--disable-ansi-colors", "--details-theme=ascii"], check=True, cwd=folder, env=environment)
+
+
+def run_fixture(build, cache, folder, classes):
+    """The fixture starts its own node.  The example's process is the one that the manual shows."""
+    process = (EXAMPLE / "src/main/java/shop/Fulfilment.java").read_text(encoding="utf-8").split("\n\n", 2)[2]
+    assert process in (SOURCES / "docs/reference/processes-java.md").read_text(encoding="utf-8")
+    compiled, others = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT), HERE / "fixture").split(":", 1)
+    isolate_network()
+    with Servers(build, folder) as servers:
+        servers.start_databases()
+        servers.postgresql.execute("create database shop owner assent")
+        environment = {**os.environ, "ASSENTD": f"{build}/node/assentd", "SPRING_DATASOURCE_USERNAME": "assent",
+                       "SPRING_DATASOURCE_PASSWORD": PASSWORD,
+                       "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{servers.postgresql.port}/shop",
+                       "TEST_POSTGRESQL": f"jdbc:postgresql://127.0.0.1:{servers.postgresql.port}/bank",
+                       "TEST_MARIADB": f"jdbc:mariadb://127.0.0.1:{servers.mariadb.port}/bank"}
+        run_junit(f"{compiled}:{EXAMPLE}/src/main/resources:{EXAMPLE}/src/test/resources:{others}", classes, folder, environment)
 
 
 def run_steps(build, cache, folder, classes):
@@ -191,7 +215,7 @@ def start_chain(build, cache, folder, _):
 def run_matrix(build, cache, _, combinations):
     """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
     failed = [combination for combination in combinations or [OLDEST_BOOT]
-              for part in (["suite", r"spring\..*Test.*", "PoolTest"], ["steps"])
+              for part in (["suite", r"spring\..*Test.*", "PoolTest"], ["steps"], ["fixture"])
               if subprocess.run([sys.executable, __file__, build, cache, *part], check=False,
                                 env={**os.environ, "ASSENT_SPRING_BOOT": combination}).returncode != 0]
     assert not failed, f"failed with Spring Boot {', '.join(failed)}"
@@ -258,13 +282,14 @@ def run_tutorial(build, cache, folder, _):
     install_library(cache)
     with Servers(build, folder) as servers:
         servers.start_databases()
-        servers.start_cluster(1)
-        replacements = {"/path/to/assent": origin.as_uri(), ":8080": f":{servers.cluster.nodes[0].ports['http']}",
+        node = servers.start_development_node()
+        replacements = {"/path/to/assent": origin.as_uri(), "127.0.0.1:8080": node.address,
                         ":5432": f":{servers.postgresql.port}", ":3306": f":{servers.mariadb.port}",
                         "9002": str(free_ports(1)[0]), INSTALL: "true"}
         assert follow_page("spring.md", servers, project, replacements, environment) == ("7500", "12500")
         for resource in "bank-a", "bank-b":  # as the next page requires
-            servers.cluster.ctl("resource", "test", resource, check=True)
+            subprocess.run([build / "client/ctl/assentctl", "resource", "test", resource], check=True,
+                           env={**os.environ, "ASSENT_ENDPOINTS": node.address})
         assert follow_page("services.md", servers, project, replacements, environment) == ("5000", "15000")
         (folder / "steps").mkdir()
         replacements |= {"git clone -q": "true", "9003": str(free_ports(1)[0])}  # the first page has cloned it
@@ -304,7 +329,8 @@ def run_brokers(build, cache, folder, arguments):
 
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "brokers": run_brokers, "steps": run_steps, "benchmark": run_benchmark, "install": run_install}
+             "brokers": run_brokers, "steps": run_steps, "benchmark": run_benchmark, "install": run_install,
+             "fixture": run_fixture}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

@@ -2,6 +2,7 @@
 import contextlib
 
 from databases import MySql, Postgres
+from development import DevelopmentNode
 from moves import start_pair
 from nodes import Cluster
 from processes import free_ports
@@ -52,10 +53,20 @@ class Servers(contextlib.ExitStack):
         cluster = Cluster(self.build, size, ["--branch-secret", f"http://127.0.0.1:{self.participant_port}/signed/=key"])
         cluster.write_file("key", KEY)
         self.cluster = self.enter_context(cluster)
-        login = {"database": "bank", "user": "assent", "passwordFile": str(cluster.write_file("password", PASSWORD))}
+        self.register_databases(cluster, cluster.write_file("password", PASSWORD))
+        cluster.call("POST", "/resource/h2", {"kind": "application"})  # this one also waits for the feature level
+
+    def start_development_node(self):
+        """Returns it, with the same databases."""
+        node = self.enter_context(DevelopmentNode(f"{self.build}/node/assentd"))
+        (self.folder / "password").write_text(PASSWORD)
+        self.register_databases(node, self.folder / "password")
+        return node
+
+    def register_databases(self, cluster, password_file):
+        login = {"database": "bank", "user": "assent", "passwordFile": str(password_file)}
         for name, server in (("bank-a", self.postgresql), ("bank-b", self.mariadb)):
             cluster.call("POST", f"/resource/{name}", server.resource | login)
-        cluster.call("POST", "/resource/h2", {"kind": "application"})  # this one also waits for the feature level
 
     def start_pair(self):
         """Two clusters.  Returns their URLs, the CA, an admin's and a client's token, and assentctl."""

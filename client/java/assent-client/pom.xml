@@ -18,6 +18,11 @@
       <groupId>org.apache.httpcomponents.core5</groupId>
       <artifactId>httpcore5</artifactId>
     </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <optional>true</optional>
+    </dependency>
     <!-- In a Spring application, the guard runs its effects in Spring's transactions. -->
     <dependency>
       <groupId>org.springframework</groupId>

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.OpenTelemetryContext;
 import assent.client.internal.global.Invitation;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
@@ -100,6 +101,18 @@ public final class AssentClient {
      */
     public AssentClient failFast(long limitNanos) {
         return new AssentClient(transport.failFast(limitNanos), this);
+    }
+
+    /** Not part of the API. A client of a development node with the same settings, but without credentials. */
+    public AssentClient copyForTest(String nodes) {
+        Builder copy = builder(nodes).namespace(namespace).application(application).traceContext(trace);
+        copy.propagationKeys = senderKeys.keys();
+        return copy.build();
+    }
+
+    /** Not part of the API. Until a node has responded, a request fails at once, with this advice, if none is listening. */
+    public void adviseOnAbsence(String advice) {
+        transport.location.absenceAdvice = advice;
     }
 
     /** The namespace; empty for the default one. */
@@ -314,7 +327,7 @@ public final class AssentClient {
         private String application = "";
         private String clusterIdentity;
         private Supplier<String> token;
-        private Supplier<Map<String, String>> trace = Map::of;
+        private Supplier<Map<String, String>> trace = OpenTelemetryContext::readHeaders;
         private List<byte[]> propagationKeys = List.of();
         private SSLContext tls;
         private Duration timeout = Duration.ofSeconds(30);
@@ -416,7 +429,7 @@ public final class AssentClient {
             return this;
         }
 
-        /** Supplies the headers {@code traceparent} and {@code tracestate} of the calling thread. */
+        /** Supplies the headers {@code traceparent} and {@code tracestate} of the calling thread; by default OpenTelemetry's. */
         public Builder traceContext(Supplier<Map<String, String>> supplier) {
             trace = supplier;
             return this;

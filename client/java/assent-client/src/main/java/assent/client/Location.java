@@ -15,6 +15,8 @@ final class Location {
     final RequestQueue queue = new RequestQueue();
     volatile Membership membership;
     volatile int moves;
+    /** Null unless the client is part of a test, which does not wait for a node to start. */
+    volatile String absenceAdvice;
 
     Location(Membership membership) {
         this.membership = membership;

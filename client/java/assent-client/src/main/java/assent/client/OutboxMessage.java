@@ -113,6 +113,14 @@ final class OutboxMessage {
         orderingKey = key == null ? null : takeKey(encodeKey(key));
     }
 
+    /** As its consumer would get it. */
+    SentMessage describe(String xid) {
+        String key = fields.get("keyBase64") instanceof String encoded
+                ? new String(Base64.getDecoder().decode(encoded), StandardCharsets.UTF_8) : orderingKey;
+        byte[] body = json != null ? json.getBytes(StandardCharsets.UTF_8) : bytes;
+        return new SentMessage(xid, url, key, SentMessage.parsePayload(body), Map.copyOf(headers));
+    }
+
     private static void check(boolean holds, String refusal) {
         if (!holds) {
             throw new AssentException("INVALID", refusal, null);

@@ -2,6 +2,8 @@ package assent.client;
 
 import assent.client.internal.WaitingMessages;
 import assent.client.internal.XaTransaction;
+import assent.client.internal.global.Simulation;
+import assent.client.internal.global.Xids;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -135,6 +137,11 @@ public final class OutboxWriter {
         }
 
         private String sendRow(Connection connection, OutboxMessage message, String parent, String branch) throws SQLException {
+            if (Simulation.CURRENT.isBound()) {
+                SentMessage sent = message.describe(Objects.requireNonNullElseGet(message.sagaXid, Xids::makeXid));
+                Simulation.CURRENT.get().recordRow(sent, parent);
+                return sent.xid();
+            }
             OutboxTable known = used != null ? used : table;
             String xid = known == null ? null : insert(connection, known, message, parent, branch);
             if (xid == null) {

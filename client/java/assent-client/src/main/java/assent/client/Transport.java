@@ -8,8 +8,10 @@ import assent.client.RequestQueue.Attempt;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.net.ConnectException;
 import java.net.SocketTimeoutException;
 import java.net.URI;
+import java.net.UnknownHostException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -117,6 +119,7 @@ final class Transport {
             try {
                 membership.selectNode(membership.current, limitProbe(attempt, deadline));
             } catch (NotYet e) {
+                refuseAbsence(e.failure);
                 IntStream.range(0, nodes.size()).forEach(membership.outage::recordFailure); // it has asked them all
                 if (System.nanoTime() - deadline >= 0 || isGivingUp() || !pause(Math.min(PAUSE_MS_MAX, 20L * (attempt + 1)))) {
                     throw e.failure;
@@ -199,6 +202,14 @@ final class Transport {
         return status == 500 || status == 502 || status == 504;
     }
 
+    /** Without a binding, no request has been sent to this cluster. */
+    private void refuseAbsence(AssentException failure) {
+        if (location.absenceAdvice != null && membership.binding == null
+                && (failure.getCause() instanceof ConnectException || failure.getCause() instanceof UnknownHostException)) {
+            throw new AssentException("UNREACHABLE", "no node is listening at " + nodes + ". " + location.absenceAdvice, failure);
+        }
+    }
+
     private boolean isGivingUp() {
         return failsFast && membership.outage.isDown();
     }
@@ -240,6 +251,7 @@ final class Transport {
                 checkRepetition(ranIn, target.binding().cluster);
                 target.binding().checkWork(work.path, xid, work.isCallersKey ? key : null);
             } catch (NotYet e) {
+                refuseAbsence(e.failure);
                 Throwable cause = e.failure.getCause();
                 boolean isTimeout = cause instanceof TimeoutException || cause instanceof SocketTimeoutException;
                 if (failure == null || !isTimeout) { // the last probes have almost no time, so keep the better reason

@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.internal.global.Engine;
 import assent.spring.health.HealthConfiguration;
 import assent.spring.internal.BootClasses;
+import assent.spring.internal.MicrometerContext;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.boot.FirstMigration;
 import assent.spring.internal.pools.ForeignPools;
@@ -37,14 +38,24 @@ import org.springframework.util.Assert;
 @Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class, PropagationConfiguration.class,
     StepConfiguration.class, AssentAutoConfiguration.JtaSelector.class})
 public class AssentAutoConfiguration {
+    /** Spring Boot sets this property in each {@code @SpringBootTest}. */
+    private static final String IS_TEST = "org.springframework.boot.test.context.SpringBootTestContextBootstrapper";
+    private static final String TEST_ADVICE = "A test gets a node from @AssentTest of assent:assent-junit. Without one, run its "
+            + "work through StepTester";
+
     @Bean
     @ConditionalOnMissingBean
-    AssentClient assentClient(Environment environment) {
+    AssentClient assentClient(Environment environment, ListableBeanFactory beans) {
         AssentProperties properties = AssentProperties.bind(environment);
-        if (properties.nodes().isEmpty()) {
-            throw new IllegalArgumentException("assent.nodes: set it to the cluster's nodes, as in a:8080,b:8080,c:8080");
+        boolean isTest = environment.containsProperty(IS_TEST);
+        String nodes = properties.nodes().isEmpty() ? environment.getProperty("ASSENT_ENDPOINTS", "")
+                : String.join(",", properties.nodes());
+        if (nodes.isBlank()) {
+            throw new IllegalArgumentException("assent.nodes: set it to the cluster's nodes, as in a:8080,b:8080,c:8080"
+                    + (isTest ? ". " + TEST_ADVICE : ""));
         }
-        AssentClient.Builder builder = AssentClient.builder(String.join(",", properties.nodes()))
+        AssentClient.Builder builder = AssentClient.builder(nodes)
+                .traceContext(MicrometerContext.createReader(beans))
                 .clusterIdentity(properties.clusterIdentity())
                 .namespace(properties.namespace())
                 .application(environment.getProperty("spring.application.name"))
@@ -58,7 +69,11 @@ public class AssentAutoConfiguration {
         if (properties.caFile() != null) {
             builder.caFile(Path.of(properties.caFile()));
         }
-        return builder.build();
+        AssentClient client = builder.build();
+        if (isTest) {
+            client.adviseOnAbsence(TEST_ADVICE);
+        }
+        return client;
     }
 
     @Bean

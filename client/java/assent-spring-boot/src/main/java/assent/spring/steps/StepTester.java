@@ -1,18 +1,12 @@
 package assent.spring.steps;
 
-import assent.client.Call;
-import assent.client.Guard;
+import assent.client.SentMessage;
 import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
-import java.util.UUID;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -22,16 +16,17 @@ import org.springframework.transaction.support.TransactionTemplate;
  *
  * <p>Each method runs the work in a new transaction. All but {@link #check} return the names of the steps that it has called.
  * Every callback is delivered twice, from its stored JSON and on another thread. One that fails causes an
- * {@link AssertionError}. If the work throws, its steps are compensated and the exception is passed on.
+ * {@link AssertionError}. If the work throws, its steps are compensated and the exception is passed on. The outbox only records
+ * what the work sends.
  */
 public final class StepTester {
-    private static final int NO_STEP = -1;
-
     private final StepRunner runner;
     private final StepCallbacks callbacks;
+    /** Null before the first work. */
+    private volatile StepTrial lastTrial;
 
-    /** What the cluster stores of a step. */
-    private record Branch(String xid, String name, String step, boolean confirms, ObjectNode body) {
+    /** A process that the work has started. Its function does not run. */
+    public record StartedProcess(String name, String id, JsonNode input) {
     }
 
     StepTester(StepRunner runner, StepCallbacks callbacks) {
@@ -67,17 +62,33 @@ public final class StepTester {
 
     /** Commits, and delivers the confirms. */
     public List<String> commit(Runnable work) {
-        return run(work, true, NO_STEP);
+        return run(work, true, StepTrial.NO_STEP);
     }
 
     /** Rolls back, and delivers the compensations in reverse order. */
     public List<String> rollBack(Runnable work) {
-        return run(work, false, NO_STEP);
+        return run(work, false, StepTrial.NO_STEP);
     }
 
     /** Delivers the compensation of the first step before that step begins, as after a timeout. The step is then refused. */
     public List<String> cancelEarly(Runnable work) {
         return run(work, false, 0);
+    }
+
+    /** The messages and sagas that the last work, with its steps and callbacks, would have sent through the outbox. */
+    public List<SentMessage> listMessages() {
+        return listRows().filter(row -> !row.url().startsWith("process:")).toList();
+    }
+
+    /** The processes that the last work would have started. */
+    public List<StartedProcess> listStarts() {
+        return listRows().filter(row -> row.url().equals("process:start")).map(SentMessage::payload)
+                .map(start -> new StartedProcess(start.path("name").asText(), start.path("xid").asText(), start.path("input")))
+                .toList();
+    }
+
+    private Stream<SentMessage> listRows() {
+        return lastTrial == null ? Stream.empty() : lastTrial.listRows().stream();
     }
 
     /** A transaction of the test itself would show its snapshot, and the entities that it has loaded. */
@@ -105,66 +116,9 @@ public final class StepTester {
 
     /** {@code early} is the position of the step whose compensation precedes it. */
     private List<String> run(Runnable work, boolean commits, int early) {
-        List<Branch> branches = new ArrayList<>();
-        String xid = "test-" + UUID.randomUUID();
-        boolean committed = false;
-        try {
-            createTemplate(TransactionDefinition.PROPAGATION_REQUIRES_NEW).executeWithoutResult(status -> {
-                runner.transactions.simulate((path, fields) -> store(xid, branches, fields, early));
-                work.run();
-                if (!commits) {
-                    status.setRollbackOnly();
-                }
-            });
-            committed = commits;
-        } catch (RuntimeException e) {
-            if (early == NO_STEP || branches.size() <= early) {
-                throw e;
-            }
-        } finally {
-            for (int i = 0; i < branches.size(); i++) {
-                Branch branch = branches.get(committed ? i : branches.size() - 1 - i);
-                if (!committed || branch.confirms) {
-                    deliver(branch, committed ? "confirm" : "cancel");
-                }
-            }
-        }
-        return branches.stream().map(Branch::step).toList();
-    }
-
-    private JsonNode store(String xid, List<Branch> branches, Map<String, Object> fields, int early) {
-        String name = (String) fields.get("branch");
-        if (fields.get("result") instanceof JsonNode result) {
-            branches.stream().filter(branch -> branch.name.equals(name))
-                    .forEach(branch -> branch.body.put("resultKind", "JSON").set("result", result));
-        } else {
-            Branch branch = new Branch(xid, name, (String) fields.get("step"), fields.containsKey("confirmUrl"),
-                    runner.json.createObject().put("resultKind", "UNKNOWN").set("payload", (JsonNode) fields.get("payload")));
-            branches.add(branch);
-            if (branches.size() - 1 == early) {
-                deliver(branch, "cancel");
-            }
-        }
-        return runner.json.createObject().put("xid", xid);
-    }
-
-    private void deliver(Branch branch, String op) {
-        Call call = Call.of(Map.of("Assent-Xid", branch.xid, "Assent-Branch", branch.name, "Assent-Op", op)::get);
-        try {
-            CompletableFuture.runAsync(() -> {
-                try {
-                    for (int i = 0; i < 2; i++) {
-                        Guard.Verdict verdict = callbacks.run(branch.step, call, branch.body).verdict();
-                        if (!verdict.isSuccess()) {
-                            throw new IllegalStateException("the guard's verdict is " + verdict);
-                        }
-                    }
-                } catch (Throwable e) {
-                    throw new CompletionException(e);
-                }
-            }, task -> new Thread(task, "assent-step-tester").start()).join();
-        } catch (CompletionException e) {
-            throw new AssertionError("the " + op + " of the step " + branch.step + " has failed: " + e.getCause(), e.getCause());
-        }
+        StepTrial trial = new StepTrial(runner, callbacks, early);
+        lastTrial = trial;
+        trial.run(createTemplate(TransactionDefinition.PROPAGATION_REQUIRES_NEW), work, commits);
+        return trial.listSteps();
     }
 }

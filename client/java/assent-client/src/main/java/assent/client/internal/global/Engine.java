@@ -105,7 +105,11 @@ public abstract class Engine {
     /** The transaction to which a step or a request of this thread belongs, or null. */
     public BaseTransaction callingTransaction() {
         BaseTransaction transaction = activeTransaction();
-        return transaction == null ? null : transaction.findOwner();
+        BaseTransaction owner = transaction == null ? null : transaction.findOwner();
+        if (owner != null && owner.simulation() == null && Simulation.CURRENT.isBound()) {
+            owner.simulate(Simulation.CURRENT.get().adoptTransaction());
+        }
+        return owner;
     }
 
     /** False if {@link #prepareCall} would find none, and refuse nothing. */

@@ -14,7 +14,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.TimeUnit;
-import java.util.function.BiFunction;
 
 /** Not part of the API. Connects declared steps to global transactions; docs/reference/steps.md has the protocol. */
 public final class StepTransactions {
@@ -70,11 +69,6 @@ public final class StepTransactions {
     public void enter(Attempt attempt) {
         engine.activeTransaction().setStep(attempt == null ? new LocalStep(null, null, null)
                 : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner));
-    }
-
-    /** The steps of the thread's transaction send their requests to {@code cluster}, and no other service takes part. */
-    public void simulate(BiFunction<String, Map<String, Object>, JsonNode> cluster) {
-        engine.prepareCall(false).simulate(cluster);
     }
 
     /** One call of a step. The transaction cannot commit unless it ends with {@link #succeed}. */
