@@ -142,6 +142,7 @@ add_library(assent_statemachine STATIC
     transactions/message/topic.c
     transactions/process/advance.c
     transactions/process/dates.c
+    transactions/process/move.c
     transactions/process/proceed.c
     transactions/process/rows.c
     transactions/process/signal.c

@@ -16,6 +16,8 @@ enum sm_wait_reason {
     SM_WAIT_PARENT,          /* `blocker` */
     SM_WAIT_ORDERING_KEY,    /* `blocker` is the first message of the key `target` */
     SM_WAIT_ACKNOWLEDGEMENT, /* of an accepted step; `target` is its URL, if that is a broker's */
+    SM_WAIT_SIGNAL,          /* of a process: the signal `target` */
+    SM_WAIT_SLEEP,           /* of a process */
     SM_WAIT_DELAY,           /* before the first call */
     SM_WAIT_RETRY,           /* the back-off before the next attempt */
     SM_WAIT_CONCURRENCY,     /* the call is due, and needs a slot */

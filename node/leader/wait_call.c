@@ -28,6 +28,8 @@ static const struct {
     [SM_WAIT_PARENT] = {"PARENT", "the decision of its parent", ""},
     [SM_WAIT_ORDERING_KEY] = {"ORDERING_KEY", "its turn in the ordering key", ", whose first message is"},
     [SM_WAIT_ACKNOWLEDGEMENT] = {"ACKNOWLEDGEMENT", "the participant's acknowledgement", NULL},
+    [SM_WAIT_SIGNAL] = {"SIGNAL", "the signal", NULL},
+    [SM_WAIT_SLEEP] = {"SLEEP", "the end of its sleep", NULL},
     [SM_WAIT_DELAY] = {"DELAY", "the end of the delay before the call to", NULL},
     [SM_WAIT_RETRY] = {"RETRY", "the next attempt to call", NULL},
     [SM_WAIT_CONCURRENCY] = {"CONCURRENCY", "a free slot to call", NULL},

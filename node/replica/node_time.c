@@ -1,13 +1,14 @@
 /* Time: what is due without anybody asking. */
 #include "node/replica/node_time.h"
 #include "raftlog/raftlog.h"
-#include "statemachine/statemachine.h"
+#include "statemachine/dates.h"
 
 #define TICK_RETRY_MS 100
 /* How often an idle leader looks whether the time should be written down, and after what part of the wait for
  * the next limit it is. */
 #define KEEP_TIME_MS   5000
 #define KEEP_TIME_PART 64
+#define WALL_LEAD_US   1000000
 
 static void on_tick(struct raftlog_propose *req, int status, struct assent_bytes result)
 {
@@ -29,6 +30,18 @@ static void propose_tick(struct node *node)
     codec_writer_close(&w);
 }
 
+/* A tick is due at once if the wall clock has got ahead of what the state expects, and a date depends on it. */
+static int64_t find_due_us(struct node *node)
+{
+    const int64_t due_us = sm_next_due_us(node->sm);
+    const int64_t expected_us = sm_wall_us(node->sm) + node_elapsed_us(node) - sm_time_us(node->sm);
+    if (due_us == INT64_MAX || node_wall_us(node) - expected_us < WALL_LEAD_US || !node_sm_enter(node))
+        return due_us;
+    const bool awaits_date = sm_awaits_date(node->sm);
+    node_sm_leave(node);
+    return awaits_date ? 0 : due_us;
+}
+
 static bool may_tick(const struct node *node)
 {
     return node->role == RAFTLOG_LEADER && node->ready && node->state <= NODE_DRAINING &&
@@ -46,6 +59,7 @@ static void on_keep_time(uv_timer_t *timer)
     }
     if (!may_tick(node))
         return;
+    node_arm_due(node);
     int64_t timer_us = sm_next_due_us(node->sm), work_us = sm_next_work_us(node->sm);
     int64_t next_us = timer_us < work_us ? timer_us : work_us, last_us = sm_time_us(node->sm);
     int64_t since_us = node_elapsed_us(node) - last_us;
@@ -64,7 +78,7 @@ static void on_due(uv_timer_t *timer)
     struct node *node = timer->data;
     if (!may_tick(node))
         return;
-    int64_t due_us = sm_next_due_us(node->sm);
+    int64_t due_us = find_due_us(node);
     if (due_us <= node_elapsed_us(node))
         propose_tick(node);
     node->due_us = INT64_MAX;
@@ -80,7 +94,7 @@ void node_arm_due(struct node *node)
         node->due_us = INT64_MAX;
         return;
     }
-    int64_t due_us = sm_next_due_us(node->sm), wait_us = due_us - node_elapsed_us(node);
+    int64_t due_us = find_due_us(node), wait_us = due_us - node_elapsed_us(node);
     if (due_us == node->due_us)
         return;
     node->due_us = due_us;

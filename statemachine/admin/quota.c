@@ -17,6 +17,7 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/on_demand.h"
+#include "statemachine/transactions/process/move.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define QUOTA_PREFIX "quota/"
@@ -82,12 +83,13 @@ static uint64_t count_open_of_mode(struct store_txn *store, struct assent_bytes 
     return n;
 }
 
+/* A process counts once, however many of its calls have voted. */
 static uint64_t count_open_transactions(struct store_txn *store, struct assent_bytes ns)
 {
     uint64_t n = 0;
     for (enum txn_mode mode = 1; mode < TXN_MODE_NR; mode++)
         n += count_open_of_mode(store, ns, mode);
-    return n;
+    return n - process_count_resting(store, ns, TXN_MODE_TCC);
 }
 
 /* An open saga may wait for the message of an outbox row, so only other messages can keep that out. */

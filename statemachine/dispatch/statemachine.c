@@ -53,6 +53,7 @@ static const timer_fn timer_functions[TIMER_KIND_NR] = {
     [TIMER_USAGE] = usage_count_rows,  [TIMER_SHORTEN] = retention_shorten,
     [TIMER_DELAY] = delay_timer,       [TIMER_DISCARDS] = discards_expire,
     [TIMER_DATES] = process_meet_date, [TIMER_PROCESS] = process_take_timer,
+    [TIMER_RESUME] = process_resume_some,
 };
 
 static void run_timer(struct apply *a, enum timer_kind kind, struct assent_bytes id)

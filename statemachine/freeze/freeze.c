@@ -604,6 +604,8 @@ static int active(struct apply *a, struct assent_bytes xid)
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
+    if (t.process.is_process)
+        return refuse(a, ASSENT_INVALID, "a process holds no locks; take them in one of its calls");
     if (t.status != TXN_ACTIVE && t.status != TXN_RUNNING)
         return txn_decided(a, &t);
     return ASSENT_OK;

@@ -129,7 +129,7 @@ static bool export_transaction(struct exporter *e)
         key_init(&at->row);
     }
     key_text(&prefix, xid);
-    if (head.size > 0 && txn_ended(t.status) && t.outcome == TXN_OUTCOME_NONE) {
+    if (head.size > 0 && (txn_ended(t.status) || txn_is_resting(&t)) && t.outcome == TXN_OUTCOME_NONE) {
         if (at->part == PART_TXN_ROWS &&
             export_rows(e, STORE_TXNS, key_bytes(&prefix), RECORD_TXN_ROW, &at->row))
             at->part = PART_BRANCH_ROWS;

@@ -12,6 +12,7 @@
 #include "statemachine/shared/timer.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/process/move.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -23,6 +24,7 @@ static void remove_transaction(struct store_txn *store, struct assent_bytes xid)
     struct txn t;
     if (txn_load(store, xid, &t)) {
         txn_unindex_incarnation(store, xid, &t);
+        process_index_resting(store, xid, &t, false);
         txn_index_move(store, xid, &t, t.status, (enum txn_status)0);
         txn_index_outcome(store, xid, &t, t.outcome, TXN_OUTCOME_NONE);
     }
@@ -61,6 +63,8 @@ static bool has_all_edges(struct store_txn *store, struct assent_bytes xid, cons
 /* Readers allow for missing plans, because a removal takes those first.  They rely on the other rows. */
 static bool has_whole_branches(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
+    if (t->process.is_process || t->process.is_call)
+        return process_has_all_rows(store, xid, t);
     if (t->mode == TXN_MODE_WORKFLOW)
         return has_all_steps(store, xid, t);
     return !t->saga.edges || has_all_edges(store, xid, t);
@@ -78,12 +82,21 @@ static void index_transaction(struct apply *a, struct assent_bytes xid, struct a
 {
     struct txn t;
     txn_decode(&t, head);
-    /* Its removal may have begun between two pages. */
-    if (a->level >= LEVEL_FORGOTTEN && !has_whole_branches(a->txn, xid, &t))
+    /* Its removal may have begun between two pages.  A process that has changed meanwhile comes again. */
+    const bool is_damaged = a->level >= LEVEL_FORGOTTEN && !has_whole_branches(a->txn, xid, &t);
+    if (is_damaged)
         (void)branch_remove_below(a->txn, xid, BRANCH_KEY_NR, UINT32_MAX);
     txn_index_move(a->txn, xid, &t, (enum txn_status)0, t.status);
     txn_index_incarnation(a->txn, xid, &t);
-    timer_set_removal(a, t.finished_us + retention_us(a->txn), TIMER_RETENTION, xid);
+    if (!txn_is_resting(&t)) {
+        timer_set_removal(a, t.finished_us + retention_us(a->txn), TIMER_RETENTION, xid);
+        return;
+    }
+    t.process.was_resting = false;
+    process_index_resting(a->txn, xid, &t, true);
+    t.process.was_resting = true;
+    if (is_damaged)
+        process_stop_copy(a, xid, &t);
 }
 
 static void raise_lamport(struct store_txn *store, struct assent_bytes name, struct assent_bytes value)

@@ -10,6 +10,7 @@
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/process/move.h"
 
 #define CHECKSUM_BYTES sizeof(uint64_t)
 
@@ -133,6 +134,8 @@ static void convert_head(struct assent_bytes value, const struct wall *wall, wal
     t.deadline_us = convert(wall, t.deadline_us);
     t.decided_us = convert(wall, t.decided_us);
     t.finished_us = convert(wall, t.finished_us);
+    if (t.process.is_process) /* its run is planned again */
+        t.whole_due_us = 0;
     codec_raw(out, txn_encode(&t, buffer, sizeof buffer));
 }
 
@@ -162,10 +165,15 @@ static size_t find_next_time(enum record_kind kind, struct assent_bytes key, str
 void page_convert_times(enum record_kind kind, struct assent_bytes key, struct assent_bytes value,
                         const struct wall *wall, wall_convert_fn convert, struct codec_writer *out)
 {
-    struct assent_bytes rest = value;
+    struct assent_bytes rest = value, suffix = key, xid;
     codec_writer_reset(out);
     if (kind == RECORD_TXN_ROW && txn_find_head(key).size > 0) {
         convert_head(value, wall, convert, out);
+        return;
+    }
+    if (kind == RECORD_BRANCH_ROW && key_take_text(&suffix, &xid) &&
+        row_take_u8(&suffix) == BRANCH_KEY_PROCESS) {
+        process_convert_times(suffix, value, wall, convert, out);
         return;
     }
     for (size_t at = 0; (at = find_next_time(kind, key, value, at)) != 0;) {

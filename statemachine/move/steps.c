@@ -17,6 +17,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/process/move.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define MARGIN_PREFIX    "move_margin/"
@@ -39,6 +40,14 @@ static uint64_t count_transactions(const struct apply *a, uint32_t statuses)
         for (enum txn_status status = 1; status < TXN_STATUS_NR; status++)
             n += (statuses & 1u << status) != 0 ? txn_count(a->txn, get_namespace(a), mode, status) : 0;
     return n;
+}
+
+/* The unfinished ones that cannot move. */
+static uint64_t count_unfinished(const struct apply *a)
+{
+    return count_transactions(a, txn_unfinished()) -
+           process_count_resting(a->txn, get_namespace(a), TXN_MODE_WORKFLOW) -
+           process_count_resting(a->txn, get_namespace(a), TXN_MODE_TCC);
 }
 
 bool move_remove_rows(struct store_txn *store, enum store_table table, struct assent_bytes prefix,
@@ -287,7 +296,7 @@ int move_respond(struct apply *a, const struct move *m)
     for (uint32_t i = 0; i < m->former_count; i++)
         write_identity(a->out, NULL, m->former[i].identity);
     codec_pair_uint(a->out, "transactions", count_transactions(a, UINT32_MAX));
-    codec_pair_uint(a->out, "unfinished", count_transactions(a, txn_unfinished()));
+    codec_pair_uint(a->out, "unfinished", count_unfinished(a));
     codec_pair_uint(a->out, "flagged", txn_count_flagged(a->txn, get_namespace(a)));
     codec_pair_bool(a->out, "configured", is_configured(a, m));
     write_sequences(a);
@@ -423,8 +432,7 @@ static int seal_namespace(struct apply *a, struct move *m)
 {
     if (m->status == MOVE_MOVED)
         return seal_again(a, m);
-    if (m->status == MOVE_CLOSED &&
-        count_transactions(a, txn_unfinished()) + txn_count_flagged(a->txn, get_namespace(a)) == 0) {
+    if (m->status == MOVE_CLOSED && count_unfinished(a) + txn_count_flagged(a->txn, get_namespace(a)) == 0) {
         m->status = MOVE_SEALED;
         m->token = MAX(a->token, freeze_load_last_token(a->txn));
     }
@@ -472,6 +480,8 @@ static int keep_namespace(struct apply *a, struct move *m)
         return refuse(a, ASSENT_CONFLICT, "the target may have opened; `force` states that it has discarded");
     if (m->status == MOVE_SERVED)
         return ASSENT_OK;
+    if (m->status == MOVE_SEALED)
+        process_resume_namespace(a);
     detach_sequences(a, m->id);
     clear_peer(m);
     m->status = MOVE_SERVED;
@@ -497,7 +507,7 @@ static int begin_arriving(struct apply *a, struct move *m)
         return move_refuse_request(a, m);
     if (!returns && (count_transactions(a, UINT32_MAX) > 0 || is_configured(a, m)))
         return refuse(a, ASSENT_CONFLICT, "a namespace of this name is in use here");
-    if (count_transactions(a, txn_unfinished()) > 0) /* after a forced `retire` */
+    if (count_unfinished(a) > 0) /* after a forced `retire` */
         return refuse(a, ASSENT_CONFLICT, "the namespace has unfinished transactions here");
     move_reset_import(a);
     save_margin(a, 0);
@@ -529,6 +539,7 @@ static int open_namespace(struct apply *a, struct move *m)
     names_raise_tokens(a, m->token);
     move_reset_import(a);
     move_confirm_arrival(a);
+    process_resume_namespace(a);
     m->arrival_id = m->id;
     clear_peer(m);
     m->status = MOVE_SERVED;
@@ -561,6 +572,7 @@ static int remove_leftovers(struct apply *a, struct move *m)
         return ASSENT_OK;
     bool done = move_remove_rows(a->txn, STORE_AUDIT, move_make_prefix(&k, MOVE_KEY_CHANGE, ns), &budget);
     if (m->status != MOVE_SERVED) {
+        done &= process_stop_copies(a);
         done &= move_remove_rows(a->txn, STORE_AUDIT, move_make_prefix(&k, MOVE_KEY_ELSEWHERE, ns), &budget);
         done &= move_remove_rows(a->txn, STORE_META, outbox_make_prefix(&k, ns), &budget);
         key_init(&k);

@@ -12,7 +12,8 @@
  *
  *   LEAVING   the source serves, and logs which transactions end.  The target imports pages
  *   CLOSED    the source refuses new transactions.  After its deadline it is LEAVING again
- *   SEALED    nothing is unfinished and the source refuses everything, so the rest can be copied
+ *   SEALED    nothing is unfinished but processes (transactions/process/move.h), and the source refuses
+ *             everything, so the rest can be copied
  *
  * The two never both serve: `open` needs the last page, which only a SEALED source exports, and a SEALED
  * source serves again only after `discard`, which excludes `open`.
@@ -92,7 +93,7 @@ bool move_has_hold(struct store_txn *store);
 /* Is the namespace still closed after a restore? */
 bool move_is_held(struct store_txn *store, struct assent_bytes ns);
 
-/* For txn_save(), when the transaction has ended. */
+/* For txn_save(), when the transaction has ended or is resting. */
 void move_log_change(struct apply *a, struct assent_bytes xid);
 
 /* Write the prefix that all keys of a kind and namespace have. */

@@ -43,6 +43,7 @@ enum timer_kind {
     TIMER_DISCARDS = 8,    /* id: key of a record of discards.h: its retention ends */
     TIMER_PROCESS = 9,     /* id: xid: its wait times out, or it goes on with its decision */
     TIMER_DATES = 10,      /* no id: the first date for which a process waits */
+    TIMER_RESUME = 11,     /* id: a place in the index: more processes go on after a move */
     TIMER_FREEZE = 16,     /* id: key of a wait for a frozen resource */
     TIMER_AUDIT = 17,      /* no id: the oldest acts on record have had their time */
     TIMER_RELEASE = 18,    /* id: xid: remove some more of its released row locks */
@@ -87,6 +88,7 @@ void delay_timer(struct apply *a, struct assent_bytes id);
 void discards_expire(struct apply *a, struct assent_bytes id);
 void process_take_timer(struct apply *a, struct assent_bytes id);
 void process_meet_date(struct apply *a, struct assent_bytes id);
+void process_resume_some(struct apply *a, struct assent_bytes id);
 void freeze_timer(struct apply *a, struct assent_bytes id);
 void release_timer(struct apply *a, struct assent_bytes id);
 void audit_expire(struct apply *a, struct assent_bytes id);

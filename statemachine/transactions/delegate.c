@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
@@ -213,6 +214,7 @@ static void cast_vote(struct apply *a, struct assent_bytes xid, struct txn *t)
         txn_whole_due(a, xid, t, SM_OP_QUERY, 0);
     t->deadline_us = 0;
     t->process.has_voted = true;
+    t->process.is_pinned = t->children > 0 || freeze_count_load(a->txn, xid).rows > 0;
     nest_moved(a, xid, t); /* its status may be the same */
 }
 

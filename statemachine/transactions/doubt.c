@@ -166,7 +166,10 @@ int doubt_check_decision(struct apply *a, const struct txn *t, enum doubt_decisi
         return refuse(a, ASSENT_CONFLICT, "the transaction is %s and %s", txn_status_name(t->status),
                       decision == DOUBT_REVIEWED ? "has no heuristic or unverified outcome" : "not in doubt");
     const bool reviews = decision == DOUBT_REVIEWED && a->level >= LEVEL_RELEASE_0_6;
-    if (t->mode == TXN_MODE_WORKFLOW && decision != DOUBT_CONTINUE && !reviews)
+    if (t->process.is_process && decision == DOUBT_COMMIT)
+        return refuse(a, ASSENT_INVALID,
+                      "only its function can commit a process: continue it, or roll it back");
+    if (t->mode == TXN_MODE_WORKFLOW && !t->process.is_process && decision != DOUBT_CONTINUE && !reviews)
         return refuse(a, ASSENT_INVALID, "only the application can end a workflow: continue it, or force it");
     if (t->presumed && decision == DOUBT_CONTINUE)
         return refuse(a, ASSENT_INVALID, "only its prepared branches are known: commit it or roll it back");

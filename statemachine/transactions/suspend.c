@@ -28,6 +28,7 @@
 #include "statemachine/transactions/message/delay.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
@@ -131,12 +132,24 @@ void txn_stop(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_save(a, xid, t);
 }
 
+/* A process cannot go on before the call that it waits for. */
+static bool hurry_awaited_call(struct apply *a, struct assent_bytes xid, enum hurry_scope scope)
+{
+    const struct process_wait wait = process_find_wait(a->txn, a->wall, a->now_us, xid);
+    struct txn call;
+    return wait.kind == PROCESS_AWAITS_CALL && txn_load(a->txn, key_bytes(&wait.name), &call) &&
+           call.process.is_call && call.status != TXN_SUSPENDED && !txn_ended(call.status) &&
+           txn_hurry(a, key_bytes(&wait.name), &call, scope);
+}
+
 /* A call under way stays where it is: it must not be made twice at a time. */
 bool txn_hurry(struct apply *a, struct assent_bytes xid, struct txn *t, enum hurry_scope scope)
 {
     struct kept k;
     const bool was_held = t->message.delayed;
     bool has_failed = t->failures > 0;
+    if (t->process.is_process && hurry_awaited_call(a, xid, scope))
+        has_failed = true;
     if (scope == HURRY_ALL)
         delay_end(a, xid, t);
     if (t->whole_due_us != 0 && (scope == HURRY_ALL || has_failed) &&
@@ -337,6 +350,10 @@ int txn_skip(struct apply *a, struct assent_bytes xid, struct txn *t, struct ass
     uint32_t ordinal;
     if (txn_may_skip_query(t) && bytes_equal(branch, bytes_of(SM_WHOLE))) {
         skip_query(a, xid, t);
+        return ASSENT_OK;
+    }
+    if (process_is_undoing(t) && bytes_equal(branch, bytes_of(SM_WHOLE))) {
+        process_skip_undo(a, xid, t);
         return ASSENT_OK;
     }
     if (!branch_find(a->txn, xid, branch, &ordinal))

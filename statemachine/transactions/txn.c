@@ -39,6 +39,7 @@
 #include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/process/move.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
@@ -152,8 +153,10 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_index_outcome(a->txn, xid, t, t->stored_outcome, t->outcome);
     if (txn_ended(t->status) && (t->stored != t->status || t->stored_outcome != t->outcome))
         archive_queue_txn(a, xid, t->finished_us, txn_count_archived_branches(t));
-    if (txn_ended(t->status))
+    if (txn_ended(t->status) || txn_is_resting(t))
         move_log_change(a, xid);
+    process_index_resting(a->txn, xid, t, txn_is_resting(t));
+    t->process.was_resting = txn_is_resting(t);
     const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
     freeze_follow(a, xid, t->stored, t->status, t->stored != t->status && nest_keeps_locks(a, xid, t));

@@ -6,6 +6,7 @@
 #include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/message/ordering.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/story.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -199,7 +200,8 @@ void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn 
 {
     bool workflow = t->mode == TXN_MODE_WORKFLOW; /* its branches are its steps */
     codec_map(a->out, txn_count_head_pairs(t) + 9 + mode_pairs(t) + txn_incarnation_pairs(t) +
-                          (t->shrunk ? 2 : 0) + ordering_count_pairs(a->txn, xid, t));
+                          (t->shrunk ? 2 : 0) + ordering_count_pairs(a->txn, xid, t) +
+                          process_count_pairs(a->txn, xid, t));
     txn_write_head(a, a->out, xid, t, TXN_REASON_BYTES_MAX);
     txn_show_incarnation(a->out, t);
     if (t->shrunk) {
@@ -224,6 +226,7 @@ void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn 
         write_message(a, xid, t);
     } else if (workflow) {
         workflow_write(a, xid, t);
+        process_show_current(a, xid);
     } else if (t->two_phase.delegated) {
         write_query(a, xid, t);
     }

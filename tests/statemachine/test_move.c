@@ -151,12 +151,17 @@ static void seal_and_copy(struct sm_harness *from)
     while (!sm_bool(get_peer(from), "complete") && ++pages < PAGES_MAX);
 }
 
-static void finish_move(struct sm_harness *from, const char *sequences)
+static void finish_move_sealed(struct sm_harness *from, const char *sequences)
 {
-    seal_and_copy(from);
     OK(take_step(get_peer(from), "open", sequences));
     OK(take_step(from, "retire", ""));
     remove_leftovers(from);
+}
+
+static void finish_move(struct sm_harness *from, const char *sequences)
+{
+    seal_and_copy(from);
+    finish_move_sealed(from, sequences);
 }
 
 static int submit_saga(struct sm_harness *h, const char *xid)
@@ -260,6 +265,89 @@ static void a_step_keeps_its_history(void **state)
     OK(ask(&b, QUERY_TXN, "{'xid':'t'}"));
     assert_int_equal(sm_int(&b, "branches.0.ranUs"), ran_us);
     assert_string_equal(sm_text(&b, "branches.0.failure"), "declined");
+}
+
+#define PROCESS_KEY "'signingKey':'0123456789abcdef0123456789abcdef'"
+
+/* It has made one call with a step, and waits with `limit`. */
+static void start_process(struct sm_harness *h, const char *xid, const char *limit)
+{
+    OK(run(h, COMMAND_PROCESS_START, "{'xid':'%s','name':'n','url':'http://x/p'," PROCESS_KEY "}", xid));
+    OK(run(h, COMMAND_PROCESS_ADVANCE,
+           "{'xid':'%s','position':0,'call':{'name':'f','xid':'%s-0','branch':'r','queryUrl':'http://x/"
+           "q'," PROCESS_KEY "}}",
+           xid, xid));
+    OK(run(h, COMMAND_TXN_STEP,
+           "{'xid':'%s-0','branch':'s','step':'s','cancelUrl':'http://x/u'," PROCESS_KEY "}", xid));
+    if (limit != NULL)
+        OK(run(h, COMMAND_PROCESS_ADVANCE,
+               "{'xid':'%s','position':1,'committed':{'xid':'%s-0','branch':'r'},'wait':{'name':'paid'%s}}",
+               xid, xid, limit));
+}
+
+static uint64_t count_due_calls(struct sm_harness *h, int64_t after_ms)
+{
+    advance_both(after_ms);
+    for (int i = 0; i < 3; i++)
+        OK(run(h, COMMAND_TICK, "{}"));
+    return sm_work_count_due(h->sm, h->now_us);
+}
+
+static void open_processes_move(void **state)
+{
+    (void)state;
+    char date[64];
+    snprintf(date, sizeof date, ",'untilMs':%lld", (long long)(WALL_US / 1000 + 2 * DAY_MS));
+    start_process(&a, "timed", ",'timeoutMs':86400000");
+    start_process(&a, "dated", date);
+    start_process(&a, "signalled", "");
+    start_process(&a, "calling", NULL);
+    begin_move(&a, "");
+    assert_true(copy_page(&a));
+    OK(run(&a, COMMAND_PROCESS_SIGNAL, "{'xid':'signalled','name':'paid','id':'1','value':9}"));
+    OK(take_step(&a, "close", ""));
+    OK(take_step(&a, "seal", ""));
+    assert_string_equal(sm_text(&a, "status"), "CLOSED");
+    assert_int_equal(sm_uint(&a, "unfinished"), 1);
+    assert_int_equal(run(&a, COMMAND_PROCESS_ADVANCE,
+                         "{'xid':'calling','position':1,'committed':{'xid':'calling-0','branch':'r'},'call':"
+                         "{'name':'f','xid':'next','branch':'r','queryUrl':'http://x/q'," PROCESS_KEY "}}"),
+                     ASSENT_CONFLICT);
+    seal_and_copy(&a);
+    assert_int_equal(count_due_calls(&b, 0), 0);
+    finish_move_sealed(&a, "");
+
+    assert_int_equal(count_due_calls(&b, 0), 2);
+    OK(ask(&b, QUERY_PROCESS, "{'xid':'signalled'}"));
+    assert_string_equal(sm_text(&b, "journal.1.value"), "9");
+    OK(run(&b, COMMAND_PROCESS_SIGNAL, "{'xid':'signalled','name':'paid','id':'1'}"));
+    assert_string_equal(sm_text(&b, "fate"), "REPEATED");
+    assert_int_equal(count_due_calls(&b, DAY_MS - 5000), 2);
+    assert_int_equal(count_due_calls(&b, 5000), 3);
+    assert_int_equal(count_due_calls(&b, DAY_MS), 4);
+    assert_int_equal(count_due_calls(&a, 0), 0);
+    OK(run(&b, COMMAND_PROCESS_CANCEL, "{'xid':'timed'}"));
+    OK(run(&b, COMMAND_BRANCH_REPORT, "{'xid':'timed-0','branch':'s','op':2,'attempt':0,'success':true}"));
+    OK(ask(&b, QUERY_PROCESS, "{'xid':'timed'}"));
+    assert_string_equal(sm_text(&b, "status"), "ROLLED_BACK");
+
+    begin_move(&b, ""); /* back to where their stopped copies are */
+    finish_move(&b, "");
+    assert_int_equal(count_due_calls(&a, 0), 3);
+}
+
+static void processes_go_on_after_an_abandoned_move(void **state)
+{
+    (void)state;
+    start_process(&a, "timed", ",'timeoutMs':1000");
+    begin_move(&a, "");
+    seal_and_copy(&a);
+    assert_int_equal(count_due_calls(&a, 1000), 0);
+    OK(take_step(&b, "discard", ""));
+    remove_leftovers(&b);
+    OK(take_step(&a, "stay", ",'force':true"));
+    assert_int_equal(count_due_calls(&a, 0), 1);
+    assert_int_equal(count_due_calls(&b, 0), 0);
 }
 
 static void only_one_cluster_serves(void **state)
@@ -828,6 +916,8 @@ int main(void)
         TEST(a_saga_still_knows_its_outbox_row),
         TEST(a_step_keeps_its_history),
         TEST(only_one_cluster_serves),
+        TEST(open_processes_move),
+        TEST(processes_go_on_after_an_abandoned_move),
         TEST(an_abandoned_move_never_opens),
         TEST(a_namespace_in_use_is_not_overwritten),
         TEST(damaged_pages_are_refused),

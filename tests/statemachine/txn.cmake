@@ -23,7 +23,7 @@ endforeach()
 assent_test(test_operate_many transactions/test_operate_many.c transactions/acts.c
     ${CMAKE_SOURCE_DIR}/statemachine/transactions/operator/operate_many.c LIBS sm_harness)
 target_compile_definitions(test_operate_many PRIVATE ACT_BRANCHES_MAX_OLD=8)
-foreach(part nest nest_tree nest_locks nest_any step delegate on_demand)
+foreach(part nest nest_tree nest_locks nest_any step delegate on_demand process)
     assent_test(test_${part} transactions/test_${part}.c transactions/trees.c LIBS sm_harness_in_memory)
 endforeach()
 assent_test(test_business transactions/test_business.c LIBS sm_harness)

@@ -205,10 +205,13 @@ static int read_by_door(struct request *r, const struct request_input *input, co
 }
 
 /* What goes on record says who asked by the login, whatever the request claims.  An application lets
- * its own freeze go without a record, unless the request names somebody. */
-static void sign(const struct request *r, struct arguments *a)
+ * its own freeze go without a record, unless the request names somebody.  So it signals and cancels processes. */
+static void sign(const struct request *r, struct arguments *a, struct assent_bytes ns)
 {
-    const bool always = r->route->kind != ROUTE_COMMAND || r->route->type != COMMAND_UNFREEZE;
+    const uint32_t type = r->route->kind == ROUTE_COMMAND ? r->route->type : 0;
+    const bool is_of_process = type == COMMAND_PROCESS_SIGNAL || type == COMMAND_PROCESS_CANCEL;
+    const bool always = is_of_process ? principal_role(&r->principal, REACH_NAMESPACE, ns) >= ROLE_OPERATOR
+                                      : type != COMMAND_UNFREEZE;
     if (r->principal.known)
         arguments_replace(a, "by", bytes_of(r->principal.name), always);
 }
@@ -261,7 +264,7 @@ int request_decode(struct request *r, const struct request_input *input)
     status = arguments_read(a, route_fields(r->route), &source);
     if (status != ASSENT_OK)
         return status;
-    sign(r, a);
+    sign(r, a, input->ns != NULL ? bytes_of(input->ns) : nothing);
     if (r->route->kind == ROUTE_STREAM)
         return stream_open(&r->response.stream, r->node->streams, a, input->ns, input->last_event,
                            &r->principal);

@@ -152,7 +152,11 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"), MAYBE(TEXT, "step"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
       WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), TEXT("reason"));
-SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), ARCHIVED, MAYBE(BOOL, "detailsOmitted"),
+#define ENTRY_KINDS "call wait sleep"
+SHAPE(process_position, "OpenPosition", WORD("kind", ENTRY_KINDS), TEXT("name"), MAYBE(UINT, "untilMs"),
+      MAYBE(TEXT, "xid"), MAYBE(UINT, "attempts"), MAYBE(UINT, "nextAttemptMs"));
+SHAPE(transaction, "Transaction", HEAD, {"current", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_position},
+      MAYBE(TEXT, "incarnation"), ARCHIVED, MAYBE(BOOL, "detailsOmitted"),
       ARCHIVE_MISSING, TEXT("parent"), UINT("nestedCount"), UINT("nestedOpen"), TEXT("traceparent"),
       JSON("customData"), UINT("branchesOmitted"), WORD_IF("suspendedFrom", WORDS_STATUS),
       LIST("timeline", happened), LIST("branches", branch),
@@ -459,12 +463,9 @@ SHAPE(info, "Info", {"app", ANSWER_OBJECT, 0, NULL, &app}, {"node", ANSWER_OBJEC
 #define EVERYBODY  .needs = {ROLE_PUBLIC, REACH_ANY}
 /* ---- processes */
 
-#define ENTRY_KINDS "call wait sleep"
 SHAPE(process_entry, "JournalEntry", WORD("kind", ENTRY_KINDS), TEXT("name"),
       WORD("outcome", "result failure signal timeout"), UINT("atMs"), MAYBE(TEXT, "xid"), MAYBE(JSON, "value"),
       MAYBE(BOOL, "valueOmitted"), MAYBE(TEXT, "message"), MAYBE(BOOL, "refused"));
-SHAPE(process_position, "OpenPosition", WORD("kind", ENTRY_KINDS), TEXT("name"), MAYBE(UINT, "untilMs"),
-      MAYBE(TEXT, "xid"), MAYBE(UINT, "attempts"), MAYBE(UINT, "nextAttemptMs"));
 SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "value"),
       MAYBE(BOOL, "valueOmitted"), UINT("atMs"), WORD("state", "UNUSED USED UNDOING UNDONE FLAGGED"),
       MAYBE(UINT, "position"));

@@ -5,6 +5,7 @@
 #include "statemachine/transactions/operator/cause.h"
 #include "statemachine/transactions/operator/fingerprint.h"
 #include "statemachine/transactions/operator/preview.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -69,10 +70,12 @@ static void write_list(struct codec_writer *out, const char *key, uint32_t n, st
 
 static bool find_whole_call(const struct txn *t, struct pending *call)
 {
-    *call = (struct pending){.op = t->mode == TXN_MODE_WORKFLOW ? SM_OP_CALLBACK : SM_OP_QUERY,
-                             .may_skip = txn_may_skip_query(t),
+    *call = (struct pending){.op = txn_get_whole_op(t),
+                             .may_skip = txn_may_skip_query(t) || process_is_undoing(t),
                              .is_failing = t->failures > 0,
                              .error = t->error};
+    if (t->process.is_process)
+        return t->whole_due_us != 0;
     return txn_has_whole_call(t) && !txn_ended(t->status) &&
            (t->two_phase.delegated ? delegate_is_querying(t) : txn_stands(t) == TXN_ACTIVE);
 }

@@ -133,7 +133,8 @@ int act_check(struct apply *a, const struct txn *t, enum act act)
     if ((from & BIT(t->status)) == 0 ||
         (t->outcome == TXN_OUTCOME_IN_DOUBT && act != ACT_SETTLE && act != ACT_FORCE))
         return txn_decided(a, t);
-    if (act == ACT_BACK && t->mode == TXN_MODE_WORKFLOW && a->level >= LEVEL_WORKFLOWS_NOT_BACK)
+    if (act == ACT_BACK && t->mode == TXN_MODE_WORKFLOW && !t->process.is_process &&
+        a->level >= LEVEL_WORKFLOWS_NOT_BACK)
         return refuse(a, ASSENT_INVALID,
                       "only the application can compensate a workflow: let it end the workflow as FAILED, or "
                       "give the workflow up with force");

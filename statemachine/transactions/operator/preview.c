@@ -119,10 +119,8 @@ void preview_write_call(struct store_txn *store, struct codec_writer *out, struc
                         uint32_t ordinal, enum sm_op op)
 {
     struct branch_plan plan = {.name = bytes_of(SM_WHOLE)};
-    if (is_of_whole(op))
+    if (is_of_whole(op) || !branch_plan_load_head(store, xid, ordinal, &plan)) /* a process has no branches */
         plan.url[op] = txn_callback_load_url(store, xid);
-    else
-        (void)branch_plan_load_head(store, xid, ordinal, &plan);
     codec_pair_text(out, "branch", plan.name);
     codec_pair_text(out, "step", plan.step);
     codec_pair_cstr(out, "op", sm_op_name(op));
@@ -193,6 +191,10 @@ int preview_action(const struct apply *query, struct assent_bytes xid, const str
     if (rv == ASSENT_OK) {
         follow_calls(&s, *budget, out);
         (void)txn_load(s.a.txn, xid, &out->after);
+        /* A timer continues a long journal, and a call that a process awaits may be failing. */
+        if (out->after.process.is_process && !out->asks &&
+            (out->after.status == TXN_COMMITTING || out->after.status == TXN_ROLLING_BACK))
+            out->is_complete = false;
         /* The query may be in progress already. */
         out->asks |= out->after.status == TXN_PREPARING && delegate_is_querying(&out->after);
     }

@@ -6,6 +6,7 @@
 #include "common/codec/values.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
@@ -15,6 +16,7 @@
 
 struct wait_summary {
     struct store_txn *store;
+    const struct wall *wall;
     struct assent_bytes xid;
     const struct txn *t;
     uint32_t reasons, rows;
@@ -57,7 +59,8 @@ static bool is_planned(const struct txn *t, const struct sm_wait *wait)
         return t->status == TXN_RUNNING && wait->error.size == 0;
     return wait->reason == SM_WAIT_DELAY || wait->reason == SM_WAIT_OPERATOR ||
            wait->reason == SM_WAIT_CHILD || wait->reason == SM_WAIT_PARENT ||
-           wait->reason == SM_WAIT_ORDERING_KEY;
+           wait->reason == SM_WAIT_ORDERING_KEY || wait->reason == SM_WAIT_SIGNAL ||
+           wait->reason == SM_WAIT_SLEEP;
 }
 
 static void add_to_summary(void *data, const struct sm_wait *wait)
@@ -68,7 +71,9 @@ static void add_to_summary(void *data, const struct sm_wait *wait)
     s->reasons |= 1u << wait->reason;
     if (is_planned(t, wait))
         return;
-    if (t->status == TXN_COMMITTING || t->status == TXN_ROLLING_BACK)
+    if (t->process.is_process)
+        due_us = process_find_wait(s->store, s->wall, t->created_us, s->xid).ready_us;
+    else if (t->status == TXN_COMMITTING || t->status == TXN_ROLLING_BACK)
         due_us = phase_two_due_us(t);
     else if (t->mode == TXN_MODE_SAGA && wait->branch.size > 0)
         due_us = find_step_due_us(s, wait->branch);
@@ -78,7 +83,8 @@ static void add_to_summary(void *data, const struct sm_wait *wait)
 static struct wait_summary summarize_waits(struct sm *sm, struct assent_bytes xid, const struct txn *t,
                                            int64_t now_us)
 {
-    struct wait_summary s = {.store = sm_read(sm), .xid = xid, .t = t, .due_us = INT64_MAX};
+    struct wait_summary s = {
+        .store = sm_read(sm), .wall = &sm->wall, .xid = xid, .t = t, .due_us = INT64_MAX};
     uint32_t budget = ROWS_PER_TXN;
     waits_find(sm, xid, now_us, UINT32_MAX, &budget, add_to_summary, &s);
     s.rows += 2 + ROWS_PER_TXN - budget;
@@ -89,7 +95,7 @@ static struct wait_summary summarize_waits(struct sm *sm, struct assent_bytes xi
 
 int wait_filter_parse(struct apply *a, struct wait_filter *f)
 {
-    static_assert(SM_WAIT_APPLICATION + 8 == SM_WAIT_RETRY, "the last word is CALL");
+    static_assert(SM_WAIT_APPLICATION + 10 == SM_WAIT_RETRY, "the last word is CALL");
     const struct assent_bytes reason = arg_bytes(a->command, QUERY_TXN_LIST_WAITING_FOR);
     uint32_t position;
     *f = (struct wait_filter){

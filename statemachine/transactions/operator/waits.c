@@ -12,6 +12,8 @@
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/operator/wait_filter.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/process/process.h"
+#include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
 #define FREE_ROWS 8u /* of each transaction, beyond the budget */
@@ -179,6 +181,25 @@ static void find_undecided(struct search *s)
                                      .until_us = t->whole_due_us != 0 ? t->whole_due_us : t->deadline_us});
 }
 
+static void find_process(struct search *s)
+{
+    const struct txn *t = &s->t;
+    const struct process_wait wait = process_find_wait(s->store, &s->sm->wall, s->now_us, s->xid);
+    struct store_key name;
+    if (t->whole_due_us != 0)
+        add_call(s, (struct sm_wait){.reason = SM_WAIT_RETRY,
+                                     .branch = txn_name_whole_call(t, &name),
+                                     .error = t->failures > 0 ? t->error : bytes_of(""),
+                                     .until_us = t->whole_due_us});
+    if (wait.kind == PROCESS_AWAITS_CALL)
+        add_wait(s, (struct sm_wait){.reason = SM_WAIT_CHILD, .blocker = key_bytes(&wait.name)});
+    else if (wait.kind != PROCESS_AWAITS_NOTHING)
+        add_wait(s,
+                 (struct sm_wait){.reason = wait.kind == PROCESS_AWAITS_TIME ? SM_WAIT_SLEEP : SM_WAIT_SIGNAL,
+                                  .target = key_bytes(&wait.name),
+                                  .until_us = wait.until_us});
+}
+
 static void find_all(struct search *s)
 {
     const struct txn *t = &s->t;
@@ -189,7 +210,9 @@ static void find_all(struct search *s)
     }
     find_locks(s);
     find_children(s);
-    if (t->status == TXN_ACTIVE || delegate_is_open(t))
+    if (t->process.is_process)
+        find_process(s);
+    else if (t->status == TXN_ACTIVE || delegate_is_open(t))
         find_undecided(s);
     else if (t->status == TXN_PREPARING && nest_inside(s->store, t))
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_PARENT, .blocker = t->parent});

@@ -4,6 +4,8 @@
  *
  *   TXN_INDEX  DATE wall time xid   -> nothing
  *   META       "process_dates"      -> when that timer is due */
+#include "statemachine/dates.h"
+
 #include <sys/param.h>
 
 #include "statemachine/shared/timer.h"
@@ -53,6 +55,12 @@ void process_plan_dates(struct apply *a)
     timer_set(a->txn, due_us, TIMER_DATES, bytes_of(""));
     key_u64(&due, (uint64_t)due_us);
     store_put(a->txn, STORE_META, bytes_of(timer_key), key_bytes(&due));
+}
+
+bool sm_awaits_date(struct sm *sm)
+{
+    struct assent_bytes row;
+    return store_get(sm_read(sm), STORE_META, bytes_of(timer_key), &row);
 }
 
 void process_meet_date(struct apply *a, struct assent_bytes id)

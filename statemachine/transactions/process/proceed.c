@@ -3,6 +3,8 @@
  * Every event only changes the state and calls process_proceed(), which may be repeated at any time. */
 #include <sys/param.h>
 
+#include "statemachine/shared/move_state.h"
+#include "statemachine/shared/sm_private.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/process/rows.h"
@@ -72,6 +74,7 @@ static void append_entry(struct apply *a, struct process *p, struct process_entr
     s->value_bytes += (uint32_t)measure_entry(p, entry);
     process_put_entry(p, entry);
     s->length++;
+    s->ready_us = a->now_us;
     s->attempts = 0;
     s->phase = PROCESS_RUNNING;
     if (p->txn.status != TXN_ACTIVE)
@@ -119,8 +122,8 @@ static void follow_open_call(struct apply *a, struct process *p, enum process_mo
     struct process_entry entry;
     struct txn call;
     process_load_entry(p, p->state.length, &entry);
-    const bool exists = txn_load(a->txn, key_bytes(&entry.call), &call);
-    assert(exists);
+    if (!txn_load(a->txn, key_bytes(&entry.call), &call)) /* a move has brought the process without it */
+        call = (struct txn){.status = TXN_STOPPED};
     if (has_committed(&call)) {
         p->state.awaited = 0;
         entry.outcome = ENTRY_RESULT;
@@ -172,8 +175,10 @@ static void pass_signal(struct apply *a, struct process *p)
     struct process_signal signal;
     const uint32_t ordinal = p->state.passed_signals++;
     process_load_signal(p, ordinal, &signal);
-    if (signal.state == SIGNAL_UNUSED ? process_reject_signal(a, p, ordinal)
-                                      : signal.state == SIGNAL_UNDOING && p->txn.status != TXN_STOPPED)
+    if (signal.state == SIGNAL_UNDOING && p->txn.status == TXN_STOPPED)
+        process_flag_signal(a, p, ordinal);
+    else if (signal.state == SIGNAL_UNUSED ? process_reject_signal(a, p, ordinal)
+                                           : signal.state == SIGNAL_UNDOING)
         begin_undo(p, PROCESS_UNDO_SIGNAL, ordinal);
 }
 
@@ -199,7 +204,7 @@ static void pass_position(struct apply *a, struct process *p)
     struct process_entry entry;
     struct process_signal signal;
     const bool commits = p->txn.status == TXN_COMMITTING;
-    process_load_entry(p, commits ? s->passed_positions : s->length - 1 - s->passed_positions, &entry);
+    process_load_entry(p, process_find_next_position(p), &entry);
     if (entry.outcome == ENTRY_RESULT && !decide_call(a, p, key_bytes(&entry.call))) {
         s->awaited = process_hash_xid(key_bytes(&entry.call));
         return;
@@ -232,12 +237,14 @@ static bool take_step(struct apply *a, struct process *p)
     return true;
 }
 
-/* A stopped process only flags its unused signals. */
+/* A stopped process only flags the signals that it would have undone. */
 static void carry_out_decision(struct apply *a, struct process *p)
 {
     struct process_state *s = &p->state;
     const bool is_stopped = p->txn.status == TXN_STOPPED;
     s->awaited = 0;
+    if (is_stopped && s->undo == PROCESS_UNDO_SIGNAL)
+        process_flag_signal(a, p, s->undone_signal);
     if (is_stopped)
         s->undo = PROCESS_UNDO_NONE;
     for (uint32_t steps = 0; s->undo == PROCESS_UNDO_NONE && s->awaited == 0; steps++) {
@@ -251,8 +258,10 @@ static void carry_out_decision(struct apply *a, struct process *p)
             txn_finish(a, p->xid, &p->txn);
         return;
     }
-    if (s->undo != PROCESS_UNDO_NONE && p->txn.whole_due_us == 0)
+    if (s->undo != PROCESS_UNDO_NONE && p->txn.whole_due_us == 0) {
+        s->ready_us = a->now_us;
         process_plan_callback(a, p, a->now_us);
+    }
 }
 
 void process_proceed(struct apply *a, struct process *p, enum process_mover mover)
@@ -279,6 +288,10 @@ void process_proceed(struct apply *a, struct process *p, enum process_mover move
 void process_settle(struct apply *a, struct assent_bytes xid)
 {
     struct process p;
+    struct assent_bytes ns;
+    (void)scoped_name(xid, &ns);
+    if (a->sm->has_moves && !move_serves_namespace(a->txn, ns))
+        return;
     if (!process_load(a->txn, xid, &p) || p.txn.status == TXN_COMMITTED || p.txn.status == TXN_ROLLED_BACK)
         return;
     process_proceed(a, &p, MOVED_BY_OTHER);
@@ -314,37 +327,54 @@ void process_store_result(struct apply *a, struct assent_bytes xid, const struct
     process_put_entry(&p, &entry);
 }
 
-static void finish_undo(struct process *p)
+static void finish_undo(struct apply *a, struct process *p, enum signal_state state)
 {
     struct process_state *s = &p->state;
     struct process_signal signal;
     if (s->undo == PROCESS_UNDO_SIGNAL) {
         process_load_signal(p, s->undone_signal, &signal);
-        signal.state = SIGNAL_UNDONE;
+        signal.state = state;
         process_put_signal(p, s->undone_signal, &signal);
     }
     s->must_undo_start = s->must_undo_start && s->undo != PROCESS_UNDO_START;
     s->undo = PROCESS_UNDO_NONE;
     process_forget_failures(p);
+    process_plan_callback(a, p, 0);
+    process_proceed(a, p, MOVED_BY_OTHER);
+}
+
+/* The caller's copy of the head is outdated. */
+static void save_and_reload(struct apply *a, struct process *p, struct txn *t)
+{
+    const enum txn_status was = t->was;
+    process_save(a, p);
+    const bool exists = txn_load(a->txn, p->xid, t);
+    assert(exists);
+    t->was = was;
+}
+
+void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    struct process p;
+    const bool exists = process_load(a->txn, xid, &p);
+    assert(exists);
+    finish_undo(a, &p, SIGNAL_FLAGGED);
+    save_and_reload(a, &p, t);
 }
 
 /* The run is still due, so it has left the process able to move. */
 void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     struct process p;
-    bool exists = process_load(a->txn, xid, &p);
+    const bool exists = process_load(a->txn, xid, &p);
     assert(exists);
     if (r->op == SM_OP_COMPENSATE && r->outcome == SM_OUTCOME_SUCCESS) {
-        finish_undo(&p);
-        process_plan_callback(a, &p, 0);
-        process_proceed(a, &p, MOVED_BY_OTHER);
+        finish_undo(a, &p, SIGNAL_UNDONE);
     } else if (r->op == SM_OP_CALLBACK && p.state.has_progress) {
         process_plan_callback(a, &p, a->now_us);
     } else {
         process_back_off(
             a, &p, r->error.size > 0 ? r->error : bytes_of("the process has not moved in its last run"));
     }
-    process_save(a, &p);
-    exists = txn_load(a->txn, xid, t);
-    assert(exists);
+    save_and_reload(a, &p, t);
 }

@@ -13,7 +13,7 @@
  *
  *   rows.c      what is stored            start.c    start and cancel       signal.c   signals
  *   advance.c   the operations of a run   proceed.c  whatever is due next   dates.c    the wall clock
- *   view.c      the status, and the bodies of callbacks
+ *   view.c      the status, and the bodies of callbacks                     move.h     to another cluster
  *
  * A restore puts an ACTIVE process in doubt, since the lost cluster may have made further calls.  It still
  * stores signals.  A process never shrinks, because a late signal needs its rows, and its calls are kept
@@ -37,6 +37,29 @@ void process_store_result(struct apply *a, struct assent_bytes xid, const struct
                           struct assent_bytes result);
 /* Take the report of the run or undo that is due, and reload `t`. */
 void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
+
+/* May an operator skip its own call, under the name SM_WHOLE? */
+static inline bool process_is_undoing(const struct txn *t)
+{
+    return t->process.is_process && t->status != TXN_ACTIVE && t->whole_due_us != 0;
+}
+/* Go on without that undo, and reload `t`. */
+void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t);
+
+/* ---- for queries ---- */
+
+/* What it waits for, beside its own call. */
+struct process_wait {
+    enum { PROCESS_AWAITS_NOTHING, PROCESS_AWAITS_CALL, PROCESS_AWAITS_SIGNAL, PROCESS_AWAITS_TIME } kind;
+    struct store_key name; /* of the signal, or the stored xid of the call */
+    int64_t until_us;      /* elapsed time; 0: there is no limit */
+    int64_t ready_us;      /* since when it could have moved */
+};
+struct process_wait process_find_wait(struct store_txn *store, const struct wall *wall, int64_t now_us,
+                                      struct assent_bytes xid);
+/* The pair "current" of a process that has an open position. */
+uint32_t process_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
+void process_show_current(struct apply *a, struct assent_bytes xid);
 
 /* ---- for the executor ---- */
 

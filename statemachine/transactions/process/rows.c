@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/process/move.h"
 
 enum { FORMAT = 1 };
 /* What a row has beside its one large value. */
@@ -39,6 +40,11 @@ static struct assent_bytes get_row(const struct process *p, enum process_row kin
     return store_get(p->store, STORE_BRANCHES, make_numbered_key(&k, p, kind, number), &row) ? row : nothing;
 }
 
+bool process_has_row(const struct process *p, enum process_row kind, uint32_t number)
+{
+    return get_row(p, kind, number).size > 0;
+}
+
 static struct row_writer begin_row(struct assent_bytes value)
 {
     struct row_writer w = {malloc(FIXED_BYTES_MAX + value.size), 0, FIXED_BYTES_MAX + value.size};
@@ -61,6 +67,14 @@ static uint8_t take_enum(struct assent_bytes *row, int last)
     return value;
 }
 
+/* No sum of two times overflows. */
+static int64_t take_time(struct assent_bytes *row)
+{
+    const uint64_t time_us = row_take_u64(row);
+    row_require(time_us <= UINT64_C(1) << 61);
+    return (int64_t)time_us;
+}
+
 static void take_format(struct assent_bytes *row)
 {
     const uint8_t format = row_take_u8(row);
@@ -70,7 +84,7 @@ static void take_format(struct assent_bytes *row)
 static struct store_key take_name(struct assent_bytes *row, size_t bytes_max)
 {
     const struct assent_bytes name = row_take_bytes(row);
-    row_require(name.size <= bytes_max);
+    row_require(name.size <= bytes_max && (name.size == 0 || memchr(name.base, 0, name.size) == NULL));
     return process_copy_text(name);
 }
 
@@ -84,6 +98,7 @@ static void encode_state(struct row_writer *w, const struct process_state *s)
     row_put_u32(w, s->signals);
     row_put_u64(w, s->awaited);
     row_put_u8(w, s->has_progress);
+    row_put_u64(w, (uint64_t)s->ready_us);
     row_put_u32(w, s->attempts);
     row_put_u64(w, (uint64_t)s->give_up_us);
     row_put_u64(w, (uint64_t)s->deadline_us);
@@ -104,15 +119,19 @@ static void decode_state(struct assent_bytes row, struct process_state *s)
     s->signals = row_take_u32(&row);
     s->awaited = row_take_u64(&row);
     s->has_progress = row_take_u8(&row) != 0;
+    s->ready_us = take_time(&row);
     s->attempts = row_take_u32(&row);
-    s->give_up_us = (int64_t)row_take_u64(&row);
-    s->deadline_us = (int64_t)row_take_u64(&row);
+    s->give_up_us = take_time(&row);
+    s->deadline_us = take_time(&row);
     s->is_date = row_take_u8(&row) != 0;
     s->passed_positions = row_take_u32(&row);
     s->passed_signals = row_take_u32(&row);
     s->must_undo_start = row_take_u8(&row) != 0;
     s->undo = (enum process_undo)take_enum(&row, PROCESS_UNDO_START);
     s->undone_signal = row_take_u32(&row);
+    row_require(s->length <= PROCESS_POSITIONS_MAX && s->signals <= PROCESS_SIGNALS_MAX);
+    row_require(s->passed_positions <= s->length && s->passed_signals <= s->signals);
+    row_require(s->undo != PROCESS_UNDO_SIGNAL || s->undone_signal < s->signals);
 }
 
 bool process_load(struct store_txn *store, struct assent_bytes xid, struct process *p)
@@ -233,6 +252,46 @@ void process_put_signal(const struct process *p, uint32_t ordinal, const struct 
     row_put_bytes(&w, key_bytes(&signal->id));
     row_put_bytes(&w, signal->value);
     finish_row(p, PROCESS_ROW_SIGNAL, ordinal, &w);
+}
+
+/* ---- rows that move ---- */
+
+void process_check_row(struct assent_bytes key, struct assent_bytes value)
+{
+    struct process_state state;
+    struct process_entry entry;
+    struct process_signal signal;
+    const uint8_t kind = take_enum(&key, PROCESS_ROW_ID);
+    if (kind == PROCESS_ROW_STATE)
+        decode_state(value, &state);
+    else if (kind == PROCESS_ROW_START)
+        (void)decode_start(value);
+    else if (kind == PROCESS_ROW_ENTRY)
+        decode_entry(value, &entry);
+    else if (kind == PROCESS_ROW_SIGNAL)
+        decode_signal(value, &signal);
+    else
+        row_require(kind == PROCESS_ROW_NAME ? value.size == 1
+                                             : kind != PROCESS_ROW_UNUSED || key.size > sizeof(uint64_t));
+}
+
+void process_convert_times(struct assent_bytes key, struct assent_bytes value, const struct wall *wall,
+                           wall_convert_fn convert, struct codec_writer *out)
+{
+    struct process_state s;
+    if (row_take_u8(&key) != PROCESS_ROW_STATE) {
+        codec_raw(out, value);
+        return;
+    }
+    decode_state(value, &s);
+    s.ready_us = convert(wall, s.ready_us);
+    s.give_up_us = convert(wall, s.give_up_us);
+    if (!s.is_date)
+        s.deadline_us = convert(wall, s.deadline_us);
+    struct row_writer w = begin_row(nothing);
+    encode_state(&w, &s);
+    codec_raw(out, row_written(&w));
+    free(w.base);
 }
 
 /* ---- values ---- */

@@ -42,6 +42,7 @@ struct process_state {
     uint32_t signals;
     uint64_t awaited;  /* the hash of the xid of the call that must vote or end; 0: none */
     bool has_progress; /* the run that is due has added to the journal */
+    int64_t ready_us;  /* when the run or the undo that is due first became possible */
     /* Of the call at the open position. */
     uint32_t attempts;
     int64_t give_up_us;
@@ -101,6 +102,7 @@ struct process_start {
 /* Its state and its head. */
 void process_save(struct apply *a, struct process *p);
 
+bool process_has_row(const struct process *p, enum process_row kind, uint32_t number);
 struct process_start process_load_start(const struct process *p);
 void process_put_start(const struct process *p, const struct process_start *start);
 void process_load_entry(const struct process *p, uint32_t position, struct process_entry *entry);
@@ -131,6 +133,13 @@ static inline uint64_t process_hash_xid(struct assent_bytes xid)
     return store_hash(xid, 0) | 1;
 }
 
+/* Of a decided process that has not passed all of them. */
+static inline uint32_t process_find_next_position(const struct process *p)
+{
+    const struct process_state *s = &p->state;
+    return txn_stands(&p->txn) == TXN_COMMITTING ? s->passed_positions : s->length - 1 - s->passed_positions;
+}
+
 /* ---- proceed.c.  None of these saves the process, unless it flags it. ---- */
 
 /* A run that is in progress goes on by itself, and any other must be woken. */
@@ -149,6 +158,8 @@ void process_forget_failures(struct process *p);
 void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo);
 /* Use the oldest unused signal of the name at the open position.  False: there is none. */
 bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *ordinal);
+/* It will neither be used nor undone. */
+void process_flag_signal(struct apply *a, struct process *p, uint32_t ordinal);
 /* Of a decided process: mark an unused signal as one to undo, or else flag it.  True: it has an undo. */
 bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal);
 

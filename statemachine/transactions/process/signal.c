@@ -73,20 +73,29 @@ bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *o
     return true;
 }
 
-bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal)
+void process_flag_signal(struct apply *a, struct process *p, uint32_t ordinal)
 {
     char error[ASSENT_NAME_BYTES_MAX + 96];
     struct process_signal signal;
-    take_unused(p, ordinal, &signal);
-    const bool is_undone = signal.has_undo && p->txn.status != TXN_STOPPED;
-    signal.state = is_undone ? SIGNAL_UNDOING : SIGNAL_FLAGGED;
+    process_load_signal(p, ordinal, &signal);
+    signal.state = SIGNAL_FLAGGED;
     process_put_signal(p, ordinal, &signal);
-    if (is_undone)
-        return true;
     (void)snprintf(error, sizeof error, "the process has neither used nor undone the signal %.*s",
                    (int)signal.name.size, (const char *)signal.name.bytes);
     txn_flag(a, p->xid, &p->txn, TXN_OUTCOME_HEURISTIC, bytes_of(error));
-    return false;
+}
+
+bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal)
+{
+    struct process_signal signal;
+    take_unused(p, ordinal, &signal);
+    if (!signal.has_undo || p->txn.status == TXN_STOPPED) {
+        process_flag_signal(a, p, ordinal);
+        return false;
+    }
+    signal.state = SIGNAL_UNDOING;
+    process_put_signal(p, ordinal, &signal);
+    return true;
 }
 
 /* ---- the command ---- */

@@ -55,6 +55,7 @@ int process_start(struct apply *a)
                                           .signing_key = arg_bytes(c, PROCESS_START_SIGNING_KEY)};
     struct process p = {.store = a->txn,
                         .xid = arg_bytes(c, PROCESS_START_XID),
+                        .state.ready_us = a->now_us,
                         .state.must_undo_start = arg_bool(c, PROCESS_START_HAS_UNDO, false)};
     const int rv = check_start(a, &callback);
     if (rv != ASSENT_OK)

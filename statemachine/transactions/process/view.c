@@ -1,6 +1,7 @@
 /* Writes what GET /process/{xid} shows, and the bodies of runs and undos. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "statemachine/transactions/process/rows.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -135,7 +136,8 @@ static void write_signal(const struct process *p, uint32_t ordinal, size_t *budg
 static bool has_current(const struct process *p)
 {
     const bool is_undecided = txn_stands(&p->txn) == TXN_ACTIVE && p->txn.status != TXN_STOPPED;
-    return p->state.phase != PROCESS_RUNNING || (p->state.attempts > 0 && is_undecided);
+    return p->state.phase == PROCESS_CALLING ||
+           (is_undecided && (p->state.phase == PROCESS_WAITING || p->state.attempts > 0));
 }
 
 /* Between two attempts of a call, it shows the last one. */
@@ -157,6 +159,42 @@ static void write_current(struct apply *a, const struct process *p)
     if (next_us != 0)
         codec_pair_uint(a->out, is_call ? "nextAttemptMs" : "untilMs",
                         (uint64_t)(!is_call && s->is_date ? next_us : wall_of(a->wall, next_us)) / 1000);
+}
+
+uint32_t process_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct process p;
+    return t->process.is_process && process_load(store, xid, &p) && has_current(&p);
+}
+
+void process_show_current(struct apply *a, struct assent_bytes xid)
+{
+    struct process p;
+    if (process_load(a->txn, xid, &p) && has_current(&p))
+        write_current(a, &p);
+}
+
+struct process_wait process_find_wait(struct store_txn *store, const struct wall *wall, int64_t now_us,
+                                      struct assent_bytes xid)
+{
+    struct process p;
+    struct process_entry entry;
+    const struct process_state *s = &p.state;
+    if (!process_load(store, xid, &p))
+        return (struct process_wait){.kind = PROCESS_AWAITS_NOTHING};
+    struct process_wait wait = {.ready_us = s->ready_us};
+    if (s->phase == PROCESS_WAITING) {
+        process_load_entry(&p, s->length, &entry);
+        wait.kind = entry.kind == ENTRY_WAIT ? PROCESS_AWAITS_SIGNAL : PROCESS_AWAITS_TIME;
+        wait.name = entry.name;
+        wait.until_us = s->is_date ? MAX(now_us + s->deadline_us - wall_of(wall, now_us), 1) : s->deadline_us;
+    } else if (s->phase == PROCESS_CALLING || (s->awaited != 0 && s->passed_positions < s->length)) {
+        process_load_entry(&p, s->phase == PROCESS_CALLING ? s->length : process_find_next_position(&p),
+                           &entry);
+        wait.kind = PROCESS_AWAITS_CALL;
+        wait.name = entry.call;
+    }
+    return wait;
 }
 
 /* With `failed`, the reason is the application's message, which viewers do not see. */

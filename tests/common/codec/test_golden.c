@@ -97,6 +97,21 @@ static const struct {
     {COMMAND_TXN_DELEGATE,
      "{'xid':'x','branch':'b','queryUrl':'q','signingKey':'k','payload':[1],'timeoutMs':7}"},
     {COMMAND_TXN_DELEGATE, "{'xid':'x','branch':'b','queryUrl':'q','signingKey':'k','incarnation':'i'}"},
+    {COMMAND_PROCESS_START,
+     "{'xid':'p','name':'n','businessType':'t','businessKey':'k','version':1,'url':'http://u','signingKey':'s',"
+     "'owner':'o','traceparent':'tp','tracestate':'ts','application':'a','input':[1],'context':{},"
+     "'hasUndo':true,'signals':[{'name':'paid','hasUndo':true}],'ofRow':'db','rowCreatedUs':2,"
+     "'mayHaveRun':true}"},
+    {COMMAND_PROCESS_SIGNAL,
+     "{'xid':'p','name':'n','value':1,'id':'i','hasUndo':true,'by':'ann','reason':'r','ofRow':'x'}"},
+    {COMMAND_PROCESS_CANCEL, "{'xid':'p','by':'ann','reason':'r','ofRow':'x'}"},
+    {COMMAND_PROCESS_ADVANCE,
+     "{'xid':'p','incarnation':'i','position':1,'committed':{'xid':'a','branch':'b','result':1},"
+     "'call':{'xid':'c','branch':'b','name':'f','queryUrl':'http://u','signingKey':'s','payload':{},"
+     "'timeoutMs':2,'retryMs':3},'failed':{'xid':'a','branch':'b','message':'m','refused':true,"
+     "'failedBranch':'s','failure':'f','outcome':'HEURISTIC'},"
+     "'wait':{'name':'n','hasUndo':true,'timeoutMs':4,'untilMs':5},'end':{'result':6,'failure':'f'},"
+     "'stop':{'message':'m'}}"},
     {COMMAND_TXN_CONCLUDE, "{'xid':'x','branch':'b','committed':true}"},
     {COMMAND_TXN_STEP,
      "{'xid':'x','branch':'b','incarnation':'i','step':'s','confirmUrl':'c','cancelUrl':'x',"

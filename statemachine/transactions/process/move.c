@@ -1,0 +1,180 @@
+/* Counts resting transactions, checks imported ones, and resumes or stops them after a move. */
+#include "statemachine/transactions/process/move.h"
+
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/process/rows.h"
+#include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
+
+static constexpr uint32_t RESUMED_PER_TIMER = 4;
+static constexpr uint32_t STOPPED_PER_COMMAND = 200;
+
+/* ---- the count ---- */
+
+static struct assent_bytes make_count_key(struct store_key *k, struct assent_bytes ns, enum txn_mode mode)
+{
+    key_init(k);
+    key_u8(k, TXN_INDEX_RESTING);
+    key_u8(k, (uint8_t)mode);
+    key_tail(k, ns);
+    return key_bytes(k);
+}
+
+uint64_t process_count_resting(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    return store_get(store, STORE_TXN_INDEX, make_count_key(&k, ns, mode), &row) ? row_take_u64(&row) : 0;
+}
+
+void process_index_resting(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                           bool is_resting)
+{
+    struct store_key k, row = {.size = 0};
+    struct assent_bytes ns;
+    if (is_resting == t->process.was_resting)
+        return;
+    (void)scoped_name(xid, &ns);
+    const uint64_t before = process_count_resting(store, ns, t->mode);
+    assert(is_resting || before > 0);
+    key_u64(&row, is_resting ? before + 1 : before - 1);
+    if (is_resting || before > 1)
+        store_put(store, STORE_TXN_INDEX, make_count_key(&k, ns, t->mode), key_bytes(&row));
+    else
+        (void)store_del(store, STORE_TXN_INDEX, make_count_key(&k, ns, t->mode));
+}
+
+/* ---- imported rows ---- */
+
+static bool has_all_steps(struct store_txn *store, struct assent_bytes xid, const struct txn *call)
+{
+    struct branch_plan plan;
+    uint32_t confirmable = 0, cancellable = 0;
+    for (uint32_t i = 0; i < call->branches; i++) {
+        uint32_t ordinal;
+        if (!branch_plan_load(store, xid, i, &plan) || plan.forward != SM_OP_CONFIRM || database_has(&plan) ||
+            plan.signing_key.size > STEP_KEY_BYTES_MAX || !branch_find(store, xid, plan.name, &ordinal) ||
+            ordinal != i || branch_progress_kept(store, xid, i))
+            return false;
+        confirmable += plan.url[SM_OP_CONFIRM].size > 0;
+        cancellable += plan.url[SM_OP_CANCEL].size > 0;
+    }
+    return confirmable == call->confirmable && cancellable == call->cancellable;
+}
+
+static bool has_unused_signals(const struct process *p)
+{
+    struct store_key prefix;
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    bool has_all = true;
+    store_cursor_open_prefix(&cursor, p->store, STORE_BRANCHES,
+                             process_make_key(&prefix, p, PROCESS_ROW_UNUSED, bytes_of("")));
+    for (bool found = store_cursor_seek(&cursor, key_bytes(&prefix), &key, NULL); found && has_all;
+         found = store_cursor_next(&cursor, &key, NULL)) {
+        (void)row_take(&key, key.size - sizeof(uint64_t));
+        has_all = row_take_u64(&key) < p->state.signals;
+    }
+    store_cursor_close(&cursor);
+    return has_all;
+}
+
+static bool has_journal(const struct process *p)
+{
+    const struct process_state *s = &p->state;
+    const bool has_open = s->phase != PROCESS_RUNNING || s->attempts > 0;
+    struct process_entry entry;
+    for (uint32_t i = 0; i < s->length + has_open; i++) {
+        if (!process_has_row(p, PROCESS_ROW_ENTRY, i))
+            return false;
+        process_load_entry(p, i, &entry);
+        if (entry.outcome == ENTRY_SIGNAL && entry.signal >= s->signals)
+            return false;
+    }
+    return true;
+}
+
+bool process_has_all_rows(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct process p;
+    if (!t->process.is_process)
+        return !txn_is_resting(t) || has_all_steps(store, xid, t);
+    const struct txn_callback callback = txn_callback_load(store, xid);
+    if (callback.url.size > ASSENT_URL_BYTES_MAX || callback.signing_key.size > STEP_KEY_BYTES_MAX ||
+        !process_load(store, xid, &p) || !process_has_row(&p, PROCESS_ROW_START, 0))
+        return false;
+    for (uint32_t i = 0; i < p.state.signals; i++)
+        if (!process_has_row(&p, PROCESS_ROW_SIGNAL, i))
+            return false;
+    return has_journal(&p) && has_unused_signals(&p);
+}
+
+/* ---- after the move ---- */
+
+/* The id of the timer is a place in the index of statuses, as txn_find_next() takes it. */
+void process_resume_namespace(struct apply *a)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    struct store_key from = {.size = 0};
+    if (process_count_resting(a->txn, ns, TXN_MODE_WORKFLOW) == 0)
+        return;
+    key_u8(&from, TXN_INDEX_STATUS);
+    key_text(&from, ns);
+    timer_set(a->txn, a->now_us + 1, TIMER_RESUME, key_bytes(&from));
+}
+
+void process_resume_some(struct apply *a, struct assent_bytes id)
+{
+    struct store_key from = process_copy_text(id), xid;
+    (void)row_take_u8(&id);
+    const struct store_key own = process_copy_text(bytes_take_to(&id, 0));
+    for (uint32_t i = 0; i < RESUMED_PER_TIMER; i++) {
+        struct assent_bytes ns;
+        if (!txn_find_next(a->txn, 1u << TXN_ACTIVE, &from, &xid))
+            return;
+        (void)scoped_name(key_bytes(&xid), &ns);
+        if (!bytes_equal(ns, key_bytes(&own)))
+            return;
+        process_settle(a, key_bytes(&xid));
+    }
+    timer_set(a->txn, a->now_us, TIMER_RESUME, key_bytes(&from));
+}
+
+void process_stop_copy(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    struct process p;
+    if (process_load(a->txn, xid, &p))
+        process_clear_deadline(&p);
+    txn_whole_due(a, xid, t, txn_get_whole_op(t), 0);
+    process_index_resting(a->txn, xid, t, false);
+    txn_index_move(a->txn, xid, t, t->status, TXN_STOPPED);
+    t->suspended_from = t->status;
+    txn_move(t, TXN_STOPPED);
+    t->token = a->token;
+    t->finished_us = a->now_us;
+    txn_because(a, t, bytes_of("its namespace has moved to another cluster"));
+    txn_head_put(a->txn, xid, t);
+    timer_set_removal(a, a->now_us + retention_us(a->txn), TIMER_RETENTION, xid);
+}
+
+bool process_stop_copies(struct apply *a)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    struct store_key from = {.size = 0}, xid;
+    struct txn t;
+    uint64_t left = process_count_resting(a->txn, ns, TXN_MODE_WORKFLOW) +
+                    process_count_resting(a->txn, ns, TXN_MODE_TCC);
+    key_u8(&from, TXN_INDEX_STATUS);
+    key_text(&from, ns);
+    for (uint32_t stopped = 0; left > 0 && stopped < STOPPED_PER_COMMAND &&
+                               txn_find_next(a->txn, 1u << TXN_ACTIVE | 1u << TXN_PREPARING, &from, &xid);) {
+        if (!txn_load(a->txn, key_bytes(&xid), &t) || !txn_is_resting(&t))
+            continue;
+        process_stop_copy(a, key_bytes(&xid), &t);
+        stopped++;
+        left--;
+    }
+    return left == 0;
+}

@@ -1,0 +1,677 @@
+/* Processes.  The test takes the place of the service: it sends the operations of the process "p", and
+ * reports its callbacks. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/codec/bytes.h"
+#include "common/codec/conceal.h"
+#include "common/codec/level.h"
+#include "trees.h"
+
+#define KEY     "'signingKey':'0123456789abcdef0123456789abcdef'"
+#define WHO     "'by':'ann','reason':'test'"
+#define HOUR_MS (3600ll * 1000)
+#define OK(rv)  assert_int_equal(rv, ASSENT_OK)
+
+static struct sm_harness *h;
+
+[[gnu::format(printf, 2, 3)]] static int run(uint32_t type, const char *format, ...)
+{
+    char *args;
+    va_list list;
+    va_start(list, format);
+    assert_true(vasprintf(&args, format, list) >= 0);
+    va_end(list);
+    const int code = sm_run(h, type, args);
+    free(args);
+    return code;
+}
+
+static void begin_incarnation(unsigned number)
+{
+    OK(run(COMMAND_FEATURE_LEVEL, "{'level':%u,'draw':%u,'cluster':%u,'incarnation':%u,'wallUs':1}",
+           LEVEL_NEWEST, number, number, number));
+    OK(run(COMMAND_NAMESPACE_CONFIRM, "{'all':true}"));
+}
+
+static int start(const char *xid, const char *name, const char *more)
+{
+    return run(COMMAND_PROCESS_START,
+               "{'xid':'%s','name':'%s','url':'http://s/p'," KEY ",'input':[7],'hasUndo':true,"
+               "'signals':[{'name':'paid','hasUndo':true},{'name':'approved'}]%s}",
+               xid, name, more);
+}
+
+static int set_up(void **state)
+{
+    const int rv = sm_harness_setup(state);
+    h = *state;
+    h->walled = true;
+    begin_incarnation(1);
+    OK(start("p", "trip", ""));
+    return rv;
+}
+
+static int advance(unsigned position, const char *operation)
+{
+    return run(COMMAND_PROCESS_ADVANCE, "{'xid':'p','position':%u,%s}", position, operation);
+}
+
+static int begin_call(unsigned position, const char *xid, const char *more)
+{
+    return run(COMMAND_PROCESS_ADVANCE,
+               "{'xid':'p','position':%u,'call':{'name':'f','xid':'%s','branch':'row',"
+               "'queryUrl':'http://s/q'," KEY "%s}}",
+               position, xid, more);
+}
+
+static void add_step(const char *xid, const char *more)
+{
+    OK(run(COMMAND_TXN_STEP, "{'xid':'%s','branch':'s','step':'s','cancelUrl':'http://s/x'," KEY "%s}", xid,
+           more));
+}
+
+static int commit_call(unsigned position, const char *xid, const char *more)
+{
+    return run(COMMAND_PROCESS_ADVANCE,
+               "{'xid':'p','position':%u,'committed':{'xid':'%s','branch':'row','result':5}%s}", position + 1,
+               xid, more);
+}
+
+static int fail_call(unsigned position, const char *xid, const char *more)
+{
+    return run(COMMAND_PROCESS_ADVANCE,
+               "{'xid':'p','position':%u,'failed':{'xid':'%s','branch':'row','message':'card 4111'%s}}",
+               position, xid, more);
+}
+
+static void make_call(unsigned position, const char *xid, const char *step)
+{
+    OK(begin_call(position, xid, ""));
+    if (step != NULL)
+        add_step(xid, step);
+    OK(commit_call(position, xid, ""));
+}
+
+static const char *send_signal(const char *name, const char *more)
+{
+    OK(run(COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'%s'%s}", name, more));
+    return sm_text(h, "fate");
+}
+
+static int act(const char *xid, const char *action, const char *more)
+{
+    return run(COMMAND_TXN_ACT, "{'xid':'%s','act':'%s'," WHO "%s}", xid, action, more);
+}
+
+static void pass_time(int64_t ms)
+{
+    sm_advance(h, ms);
+    OK(run(COMMAND_TICK, "{}"));
+}
+
+static const char *show(const char *path)
+{
+    OK(sm_ask(h, QUERY_PROCESS, "{'xid':'p'}"));
+    return sm_text(h, path);
+}
+
+#define shows(path, expected) assert_string_equal(show(path), expected)
+
+/* The only call that is planned, as "xid:op", or "". */
+struct planned {
+    char name[64], branch[64], signal[16];
+    enum sm_op op;
+    uint32_t attempt;
+    int64_t in_ms;
+};
+
+static struct planned find_planned(void)
+{
+    struct sm_work_cursor cursor = {0};
+    struct sm_work work;
+    struct planned p = {.name = ""};
+    sm_work_begin(h->sm, &cursor);
+    if (sm_work_next(h->sm, &cursor, INT64_MAX - 1, &work)) {
+        p = (struct planned){
+            .op = work.op, .attempt = work.attempt, .in_ms = (work.due_us - h->now_us) / 1000};
+        (void)snprintf(p.name, sizeof p.name, "%.*s:%s", (int)work.xid.size, (const char *)work.xid.base,
+                       sm_op_name(work.op));
+        (void)snprintf(p.branch, sizeof p.branch, "%.*s", (int)work.branch.size,
+                       (const char *)work.branch.base);
+        sm_work_load(h->sm, &cursor, &work);
+        struct codec_arena arena;
+        codec_arena_init(&arena);
+        const struct assent_bytes value = codec_as_bytes(
+            work.op == SM_OP_COMPENSATE ? codec_get(codec_parse(&arena, work.payload), "value") : NULL);
+        if (value.size > 0)
+            (void)snprintf(p.signal, sizeof p.signal, "%.*s", (int)value.size, (const char *)value.base);
+        codec_arena_close(&arena);
+        assert_false(sm_work_next(h->sm, &cursor, INT64_MAX - 1, &work));
+    }
+    sm_work_end(h->sm, &cursor);
+    return p;
+}
+
+#define plans(expected) assert_string_equal(find_planned().name, expected)
+
+static int report_planned(const struct planned *p, enum sm_outcome outcome, const char *more)
+{
+    return run(COMMAND_BRANCH_REPORT,
+               "{'xid':'%.*s','branch':'%s','op':%d,'attempt':%u,'success':false,'outcome':%d%s}",
+               (int)strcspn(p->name, ":"), p->name, p->branch, p->op, p->attempt, outcome, more);
+}
+
+static void respond(const char *name, enum sm_outcome outcome, const char *more)
+{
+    const struct planned p = find_planned();
+    assert_string_equal(p.name, name);
+    OK(report_planned(&p, outcome, more));
+}
+
+static void succeed(const char *name)
+{
+    respond(name, SM_OUTCOME_SUCCESS, "");
+}
+
+/* `value` is that of the signal, or "" for the start. */
+static void undo(const char *value)
+{
+    assert_string_equal(find_planned().signal, value);
+    succeed("p:compensate");
+}
+
+/* ---- runs and calls ---- */
+
+static void an_id_starts_once(void **state)
+{
+    (void)state;
+    OK(start("p", "trip", ",'version':2"));
+    assert_false(sm_bool(h, "created"));
+    assert_int_equal(start("p", "other", ""), ASSENT_EXISTS);
+    begun(h, "t", "", "");
+    assert_int_equal(start("t", "trip", ""), ASSENT_EXISTS);
+    assert_int_equal(sm_ask(h, QUERY_PROCESS, "{'xid':'t'}"), ASSENT_INVALID);
+    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, "{'xid':'q','name':'paid'}"), ASSENT_TXN_NOT_FOUND);
+    assert_int_equal(run(COMMAND_PROCESS_START, "{'xid':'q','name':'n','url':''," KEY "}"), ASSENT_INVALID);
+    assert_int_equal(advance(0, "'incarnation':'0000000000000001','end':{}"), ASSENT_TXN_NOT_FOUND);
+    plans("p:callback");
+}
+
+static void calls_commit_in_order_when_the_function_returns(void **state)
+{
+    (void)state;
+    make_call(0, "a", ",'confirmUrl':'http://s/c'");
+    make_call(1, "b", ",'confirmUrl':'http://s/c'");
+    stands(h, "a", "PREPARING");
+    assert_int_equal(rollback(h, "a"), ASSENT_TXN_DECIDED);
+    pass_time(HOUR_MS);
+    sm_reincarnate(h);
+    OK(advance(2, "'end':{'result':'done'}"));
+    succeed("a:confirm");
+    stands(h, "p", "COMMITTING");
+    succeed("b:confirm");
+    shows("status", "COMMITTED");
+    shows("result", "\"done\"");
+    shows("journal.1.xid", "b");
+    shows("journal.1.value", "5");
+    plans("");
+}
+
+static void a_failure_undoes_everything_in_reverse(void **state)
+{
+    (void)state;
+    make_call(0, "a", "");
+    assert_string_equal(send_signal("paid", ",'value':1"), "STORED");
+    assert_string_equal(send_signal("paid", ",'value':2"), "STORED");
+    OK(advance(1, "'wait':{'name':'paid'}"));
+    assert_string_equal(sm_text(h, "entry.value"), "1");
+    make_call(2, "b", "");
+    OK(advance(3, "'end':{'failure':'no room'}"));
+    for (int i = 0; i < 30; i++) /* without a limit */
+        respond("p:compensate", SM_OUTCOME_FAILURE, ",'error':'HTTP 409'");
+    undo("2");
+    succeed("b:cancel");
+    undo("1");
+    succeed("a:cancel");
+    undo("");
+    shows("status", "ROLLED_BACK");
+    shows("reason", "no room");
+    shows("outcome", "");
+    shows("signals.0.state", "UNDONE");
+}
+
+static void the_position_is_the_fence(void **state)
+{
+    (void)state;
+    assert_int_equal(begin_call(1, "a", ""), ASSENT_CONFLICT);
+    OK(begin_call(0, "a", ""));
+    plans("");
+    assert_int_equal(begin_call(0, "b", ""), ASSENT_CONFLICT);
+    assert_int_equal(advance(0, "'end':{}"), ASSENT_CONFLICT);
+    assert_int_equal(advance(0, "'end':{},'wait':{}"), ASSENT_INVALID);
+    assert_int_equal(commit_call(5, "a", ",'end':{}"), ASSENT_CONFLICT);
+    shows("journal.0.outcome", "result"); /* it counts all the same */
+    assert_int_equal(fail_call(0, "a", ""), ASSENT_CONFLICT);
+    assert_int_equal(commit_call(0, "b", ",'end':{}"), ASSENT_CONFLICT); /* another attempt stands */
+    assert_int_equal(begin_call(1, "a", ""), ASSENT_EXISTS);
+    OK(commit_call(0, "a", ",'end':{}"));
+    stands(h, "p", "COMMITTED");
+}
+
+static void a_refusal_is_recorded_after_its_compensation(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ""));
+    add_step("a", "");
+    OK(fail_call(0, "a", ",'refused':true,'failedBranch':'s','failure':'declined'"));
+    shows("journal.0.outcome", "");
+    succeed("a:cancel");
+    shows("journal.0.message", "card 4111");
+    assert_true(sm_bool(h, "journal.0.refused"));
+    assert_true(find_planned().in_ms <= 0);
+    OK(sm_ask(h, QUERY_TXN, "{'xid':'a'}"));
+    assert_string_equal(sm_text(h, "branches.0.failure"), "declined");
+}
+
+static void other_failures_are_repeated_until_their_limit(void **state)
+{
+    (void)state;
+    char xid[16];
+    for (unsigned i = 0; i < 1100; i++) { /* more than a transaction may have children */
+        (void)snprintf(xid, sizeof xid, "a%u", i);
+        OK(begin_call(0, xid, ""));
+        OK(fail_call(0, xid, ""));
+        assert_in_range((i < 10 ? 1000 << i : 600'000) - find_planned().in_ms, 0, 2);
+    }
+    shows("error", "card 4111");
+    assert_int_equal(sm_uint(h, "current.attempts"), 1100);
+    pass_time(6 * HOUR_MS);
+    OK(begin_call(0, "last", ""));
+    OK(fail_call(0, "last", ",'outcome':'HEURISTIC'"));
+    shows("journal.0.outcome", "failure");
+    assert_false(sm_bool(h, "journal.0.refused"));
+    shows("outcome", "HEURISTIC");
+}
+
+static void after_a_crash_the_row_decides(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ",'timeoutMs':50"));
+    add_step("a", "");
+    pass_time(50);
+    assert_int_equal(act("a", "skip", ",'branch':'00'"), ASSENT_BRANCH_NOT_FOUND); /* it has no result */
+    respond("a:query", SM_OUTCOME_FAILURE, "");
+    succeed("a:cancel");
+    shows("error", "timeout");
+    OK(begin_call(0, "b", ""));
+    pass_time(60'000);
+    respond("b:query", SM_OUTCOME_SUCCESS, ",'resultKind':1,'result':8");
+    shows("journal.0.value", "8");
+    shows("error", "");
+    stands(h, "b", "PREPARING");
+    plans("p:callback");
+}
+
+static void a_cancellation_asks_for_the_open_call(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ""));
+    add_step("a", "");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'," WHO "}"));
+    plans("a:query");
+    assert_int_equal(commit_call(0, "a", ",'end':{}"), ASSENT_TXN_DECIDED);
+    succeed("a:cancel");
+    undo("");
+    shows("journal.0.outcome", "result");
+    shows("status", "ROLLED_BACK");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"));
+    OK(sm_ask(h, QUERY_AUDIT, "{}"));
+    assert_non_null(strstr(sm_json(h), "\"cancel\""));
+}
+
+static void a_cancellation_may_come_too_late(void **state)
+{
+    (void)state;
+    OK(advance(0, "'end':{}"));
+    assert_int_equal(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"), ASSENT_TXN_DECIDED);
+    shows("outcome", "");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p','ofRow':'r'}"));
+    shows("outcome", "HEURISTIC");
+}
+
+static void runs_are_repeated_and_never_wait_for_each_other(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 30; i++)
+        respond("p:callback", SM_OUTCOME_ERROR, ",'error':'HTTP 500'");
+    succeed("p:callback"); /* but it has done nothing */
+    assert_true(find_planned().in_ms > 10'000);
+    OK(act("p", "retry", ""));
+    const struct planned first = find_planned();
+    OK(advance(0, "'wait':{'name':'paid'}"));
+    plans("");
+    (void)send_signal("paid", "");
+    const struct planned second = find_planned();
+    assert_true(second.in_ms <= 0);
+    assert_string_not_equal(second.branch, first.branch);
+    assert_int_equal(report_planned(&first, SM_OUTCOME_ERROR, ""), ASSENT_REPORT_STALE);
+    OK(advance(1, "'wait':{'timeoutMs':0}"));
+    assert_string_equal(find_planned().branch, second.branch);
+    succeed("p:callback");
+    assert_true(find_planned().in_ms <= 0);
+}
+
+static void changed_code_stops_it_and_loses_nothing(void **state)
+{
+    (void)state;
+    OK(advance(0, "'wait':{'name':'paid','timeoutMs':1000}"));
+    assert_int_equal(begin_call(0, "a", ""), ASSENT_INVALID);
+    assert_string_equal(sm_detail(h), "at position 0 the process waits for the signal paid");
+    assert_int_equal(advance(0, "'end':{}"), ASSENT_INVALID);
+    OK(advance(0, "'stop':{'message':'position 0 differs'}"));
+    shows("error", "position 0 differs");
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'failing':true}"));
+    assert_int_equal(sm_count(h, "transactions"), 1);
+    plans("p:callback");
+    OK(advance(0, "'wait':{'name':'paid','timeoutMs':9000}")); /* the first deadline stays */
+    shows("error", "");
+    pass_time(1000);
+    shows("journal.0.outcome", "timeout");
+}
+
+/* ---- signals and dates ---- */
+
+static void a_signal_is_used_undone_or_flagged(void **state)
+{
+    (void)state;
+    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'piad'}"), ASSENT_INVALID);
+    assert_string_equal(send_signal("paid", ",'id':'x','value':1"), "STORED");
+    assert_string_equal(send_signal("paid", ",'id':'x','value':2"), "REPEATED");
+    assert_string_equal(send_signal("new", ",'hasUndo':false,'ofRow':'r','value':3"), "STORED");
+    assert_string_equal(send_signal("new", ",'hasUndo':false,'ofRow':'r','value':3"), "REPEATED");
+    OK(advance(0, "'wait':{'name':'new'}"));
+    OK(advance(1, "'end':{}"));
+    undo("1");
+    shows("status", "COMMITTED");
+    shows("signals.1.state", "USED");
+    assert_string_equal(send_signal("paid", ",'id':'x'"), "REPEATED");
+    assert_string_equal(send_signal("paid", ",'value':4"), "UNDONE");
+    pass_time(30 * 24 * HOUR_MS); /* its retention does not end meanwhile */
+    undo("4");
+    shows("outcome", "");
+    assert_string_equal(send_signal("approved", ""), "FLAGGED");
+    shows("status", "COMMITTED");
+    shows("outcome", "HEURISTIC");
+}
+
+static void an_unread_signal_without_an_undo_is_flagged(void **state)
+{
+    (void)state;
+    OK(advance(0, "'wait':{'name':'approved','timeoutMs':10}"));
+    sm_advance(h, 10);
+    assert_string_equal(send_signal("approved", ""), "STORED");
+    shows("journal.0.outcome", "timeout");
+    OK(advance(1, "'end':{}"));
+    shows("signals.0.state", "FLAGGED");
+    shows("outcome", "HEURISTIC");
+}
+
+static void a_date_is_met_by_the_wall_clock(void **state)
+{
+    (void)state;
+    char wait[64];
+    const long long until_ms = h->now_us / 1000 + 10 * HOUR_MS;
+    (void)snprintf(wait, sizeof wait, "'wait':{'untilMs':%lld}", until_ms);
+    OK(advance(0, wait));
+    OK(sm_ask(h, QUERY_TXN, "{'xid':'p'}"));
+    assert_int_equal(sm_uint(h, "current.untilMs"), until_ms);
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'waitingFor':'SLEEP'}"));
+    assert_int_equal(sm_count(h, "transactions"), 1);
+    h->apart_us -= 5 * HOUR_MS * 1000;
+    pass_time(10 * HOUR_MS);
+    plans("");
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'overdueMs':1}"));
+    assert_int_equal(sm_count(h, "transactions"), 0);
+    h->apart_us += 4 * HOUR_MS * 1000; /* all nodes were down */
+    pass_time(0);
+    assert_in_range(sm_next_due_us(h->sm) - h->now_us, (HOUR_MS - 1000) * 1000, HOUR_MS * 1000);
+    pass_time(HOUR_MS);
+    plans("p:callback");
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'overdueMs':1000}")); /* it has only just become due */
+    assert_int_equal(sm_count(h, "transactions"), 0);
+}
+
+/* ---- limits and other routes ---- */
+
+static void a_long_journal_ends_in_parts(void **state)
+{
+    (void)state;
+    char xid[16];
+    for (unsigned i = 0; i < 1000; i++) {
+        (void)snprintf(xid, sizeof xid, "a%u", i);
+        make_call(i, xid, NULL);
+    }
+    assert_int_equal(begin_call(1000, "b", ""), ASSENT_LIMIT);
+    assert_int_equal(advance(1000, "'wait':{}"), ASSENT_LIMIT);
+    OK(advance(1000, "'end':{}"));
+    stands(h, "a0", "COMMITTED");
+    stands(h, "a100", "PREPARING");
+    for (int i = 0; i < 32; i++)
+        pass_time(0);
+    stands(h, "p", "COMMITTED");
+    pass_time(30 * 24 * HOUR_MS);
+    for (int i = 0; i < 200; i++)
+        pass_time(0);
+    OK(sm_ask(h, QUERY_TXN_LIST, "{}"));
+    assert_int_equal(sm_count(h, "transactions"), 0);
+    OK(start("p", "trip", ""));
+    shows("journal.0.kind", "");
+}
+
+static void values_have_limits(void **state)
+{
+    (void)state;
+    const char *signal = "{'xid':'p','name':'paid','value':'%0*d'}";
+    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, signal, 65535, 0), ASSENT_TOO_LARGE);
+    assert_int_equal(run(COMMAND_PROCESS_ADVANCE, "{'xid':'p','position':0,'end':{'result':'%065535d'}}", 0),
+                     ASSENT_LIMIT);
+    for (unsigned i = 0; i < 1000; i++)
+        OK(run(COMMAND_PROCESS_SIGNAL, signal, i < 50 ? 65534 : 1, 0));
+    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, signal, 1, 0), ASSENT_LIMIT);
+    for (unsigned i = 0; i < 48; i++)
+        OK(advance(i, "'wait':{'name':'paid'}"));
+    assert_int_equal(advance(48, "'wait':{'name':'paid'}"), ASSENT_LIMIT);
+    shows("signals.999.name", "paid");
+    assert_true(sm_bool(h, "signals.49.valueOmitted"));
+}
+
+static void locks_and_other_routes_are_refused(void **state)
+{
+    (void)state;
+    OK(run(COMMAND_RESOURCE_PUT, "{'resource':'db','kind':'application'}"));
+    OK(begin_call(0, "a", ""));
+    assert_int_equal(begin(h, "x", "a", "'mode':'XA'"), ASSENT_INVALID);
+    begun(h, "n", "a", BRANCH);
+    assert_int_equal(begin(h, "x", "n", "'mode':'AT'"), ASSENT_INVALID);
+    assert_non_null(strstr(sm_detail(h), "within a process"));
+    assert_int_equal(begin(h, "x", "p", ""), ASSENT_INVALID);
+    assert_int_equal(run(COMMAND_FREEZE, "{'xid':'p','resource':'r'}"), ASSENT_INVALID);
+    assert_int_equal(run(COMMAND_WORKFLOW_PREPARE, "{'xid':'p','keep':true}"), ASSENT_INVALID);
+    assert_int_equal(run(COMMAND_WORKFLOW_STEP, "{'xid':'p','branch':'b','op':'o','status':'FAILED'}"),
+                     ASSENT_INVALID);
+    assert_int_equal(run(COMMAND_WORKFLOW_END, "{'xid':'p','status':'FAILED','keep':true}"), ASSENT_INVALID);
+    assert_int_equal(run(COMMAND_TXN_CONCLUDE, "{'xid':'a','branch':'row','committed':true}"),
+                     ASSENT_INVALID);
+    assert_int_equal(commit(h, "p"), ASSENT_INVALID);
+    assert_int_equal(rollback(h, "p"), ASSENT_INVALID);
+    assert_int_equal(commit(h, "a"), ASSENT_CONFLICT);
+    OK(commit(h, "n"));
+    OK(commit_call(0, "a", ",'end':{}"));
+    succeed("n:confirm");
+}
+
+static void a_process_counts_once_in_its_quota(void **state)
+{
+    (void)state;
+    OK(run(COMMAND_QUOTA_PUT, "{'openTransactions':2}"));
+    make_call(0, "a", NULL);
+    make_call(1, "b", NULL);
+    OK(start("q", "trip", ""));
+    assert_int_equal(start("r", "trip", ""), ASSENT_QUOTA_EXCEEDED);
+    make_call(2, "c", NULL);
+}
+
+static void a_viewer_sees_no_data(void **state)
+{
+    (void)state;
+    struct codec_writer query, concealed;
+    OK(begin_call(0, "a", ""));
+    OK(fail_call(0, "a", ",'refused':true"));
+    (void)send_signal("paid", ",'value':'card 4111'");
+    OK(run(COMMAND_PROCESS_START,
+           "{'xid':'q','name':'n','url':'http://s'," KEY ",'input':'card 4111','context':'card 4111'}"));
+    OK(run(COMMAND_PROCESS_ADVANCE, "{'xid':'q','position':0,'stop':{'message':'card 4111'}}"));
+    OK(advance(1, "'end':{'failure':'card 4111'}"));
+    for (int i = 0; i < 4; i++) {
+        codec_writer_init(&query);
+        codec_writer_init(&concealed);
+        const struct assent_bytes result =
+            sm_query(h->sm, sm_encode(&query, true, i < 2 ? QUERY_PROCESS : QUERY_TXN, &h->session,
+                                      i % 2 == 0 ? "{'xid':'p'}" : "{'xid':'q'}"));
+        assert_true(bytes_contain(result, "card 4111") && conceal_result(result, &concealed));
+        assert_false(bytes_contain(codec_written(&concealed), "card 4111"));
+        codec_writer_close(&concealed);
+        codec_writer_close(&query);
+    }
+}
+
+/* ---- operators and restores ---- */
+
+static void a_paused_process_only_stores_what_happens(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ""));
+    OK(act("p", "pause", ""));
+    assert_int_equal(commit_call(0, "a", ",'end':{}"), ASSENT_CONFLICT);
+    plans("");
+    OK(act("p", "resume", ""));
+    plans("p:callback");
+    OK(advance(1, "'wait':{'name':'paid','timeoutMs':10}"));
+    OK(act("p", "pause", ""));
+    pass_time(20);
+    plans("");
+    OK(act("p", "resume", ""));
+    shows("journal.1.outcome", "timeout");
+    plans("p:callback");
+}
+
+static void back_does_what_its_preview_says(void **state)
+{
+    (void)state;
+    make_call(0, "a", "");
+    (void)send_signal("paid", ",'value':1");
+    OK(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'p','action':'back'}"));
+    assert_string_equal(sm_text(h, "actions.0.status"), "ROLLED_BACK");
+    assert_int_equal(sm_count(h, "actions.0.calls"), 3);
+    assert_string_equal(sm_text(h, "actions.0.calls.0.url"), "http://s/p");
+    assert_string_equal(sm_text(h, "actions.0.calls.1.xid"), "a");
+    OK(act("p", "back", ""));
+    const struct planned skipped = find_planned();
+    OK(act("p", "skip", ",'branch':'00'"));
+    shows("signals.0.state", "FLAGGED");
+    shows("outcome", "UNVERIFIED");
+    respond("a:cancel", SM_OUTCOME_ERROR, "");
+    assert_true(find_planned().in_ms > 0);
+    OK(act("p", "retry", "")); /* reaches the call that it waits for */
+    assert_true(find_planned().in_ms <= 0);
+    succeed("a:cancel");
+    assert_int_equal(report_planned(&skipped, SM_OUTCOME_SUCCESS, ""), ASSENT_REPORT_STALE);
+    undo("");
+    stands(h, "p", "ROLLED_BACK");
+}
+
+static void a_stopped_process_flags_its_signals(void **state)
+{
+    (void)state;
+    make_call(0, "a", "");
+    (void)send_signal("paid", "");
+    OK(act("p", "force", ""));
+    shows("signals.0.state", "FLAGGED");
+    shows("outcome", "HEURISTIC");
+    assert_string_equal(send_signal("paid", ""), "FLAGGED");
+    plans("");
+    OK(rollback(h, "a")); /* it is on its own */
+    succeed("a:cancel");
+}
+
+static void a_stopped_call_is_a_failure(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ""));
+    OK(act("a", "force", ""));
+    shows("journal.0.outcome", "failure");
+    shows("outcome", "UNVERIFIED");
+    plans("p:callback");
+}
+
+static void a_restore_puts_it_in_doubt(void **state)
+{
+    (void)state;
+    make_call(0, "a", "");
+    OK(begin_call(1, "b", ""));
+    begin_incarnation(2);
+    shows("outcome", "IN_DOUBT");
+    assert_int_equal(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"), ASSENT_TXN_IN_DOUBT);
+    assert_string_equal(send_signal("paid", ",'value':1"), "STORED");
+    pass_time(60'000);
+    respond("b:query", SM_OUTCOME_SUCCESS, ",'resultKind':1,'result':8");
+    shows("journal.1.value", "8");
+    plans("");
+    assert_int_equal(advance(2, "'end':{}"), ASSENT_TXN_IN_DOUBT);
+    assert_int_equal(act("p", "settle", ",'decision':'commit'"), ASSENT_INVALID);
+    OK(act("p", "settle", ",'decision':'rollback'"));
+    undo("1");
+    succeed("a:cancel");
+    undo("");
+    shows("outcome", "UNVERIFIED");
+    OK(start("q", "trip", ",'ofRow':'db','rowCreatedUs':1,'mayHaveRun':true"));
+    assert_string_equal(sm_text(h, "outcome"), "IN_DOUBT");
+    plans("");
+    OK(act("q", "settle", ",'decision':'continue'"));
+    plans("q:callback");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, sm_harness_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(an_id_starts_once),
+        TEST(calls_commit_in_order_when_the_function_returns),
+        TEST(a_failure_undoes_everything_in_reverse),
+        TEST(the_position_is_the_fence),
+        TEST(a_refusal_is_recorded_after_its_compensation),
+        TEST(other_failures_are_repeated_until_their_limit),
+        TEST(after_a_crash_the_row_decides),
+        TEST(a_cancellation_asks_for_the_open_call),
+        TEST(a_cancellation_may_come_too_late),
+        TEST(runs_are_repeated_and_never_wait_for_each_other),
+        TEST(changed_code_stops_it_and_loses_nothing),
+        TEST(a_signal_is_used_undone_or_flagged),
+        TEST(an_unread_signal_without_an_undo_is_flagged),
+        TEST(a_date_is_met_by_the_wall_clock),
+        TEST(a_long_journal_ends_in_parts),
+        TEST(values_have_limits),
+        TEST(locks_and_other_routes_are_refused),
+        TEST(a_process_counts_once_in_its_quota),
+        TEST(a_viewer_sees_no_data),
+        TEST(a_paused_process_only_stores_what_happens),
+        TEST(back_does_what_its_preview_says),
+        TEST(a_stopped_process_flags_its_signals),
+        TEST(a_stopped_call_is_a_failure),
+        TEST(a_restore_puts_it_in_doubt),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
