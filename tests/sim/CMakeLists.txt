@@ -59,6 +59,9 @@ set_tests_properties(sim_broker_steps PROPERTIES TIMEOUT 300 LABELS sim)
 # In half of these, steps may wait for webhooks, and delayed messages are cancelled.
 add_test(NAME sim_waits COMMAND assent-sim --from 5000 --seeds 40)
 set_tests_properties(sim_waits PROPERTIES TIMEOUT 300 LABELS sim)
+# In half of these, processes run.
+add_test(NAME sim_processes COMMAND assent-sim --from 7000 --seeds 30)
+set_tests_properties(sim_processes PROPERTIES TIMEOUT 300 LABELS sim)
 add_test(NAME sim_repeats COMMAND assent-sim --seed 4711)
 # A machine burns while its leader, which nobody knows yet, takes another voter out.
 add_test(NAME sim_burns_in_a_change COMMAND assent-sim --seed 3888415798)
@@ -81,7 +84,7 @@ set_tests_properties(sim_shrinks_guard sim_shrinks_planted PROPERTIES TIMEOUT 30
 set_property(TEST sim_shrinks_planted PROPERTY ENVIRONMENT ASSENT_PLANTED=refused-try-counts)
 
 # After a restore, what its participants contradict has an outcome.  The rules of release 0.5 do not provide that.
-add_executable(assent-sim-restores restores.c restore_database.c restore_world.c)
+add_executable(assent-sim-restores restores.c restore_database.c restore_process.c restore_world.c)
 target_link_libraries(assent-sim-restores PRIVATE sm_harness_in_memory)
 add_test(NAME sim_restores COMMAND assent-sim-restores 200)
 add_test(NAME sim_restores_old_rule COMMAND assent-sim-restores 150 29)

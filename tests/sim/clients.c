@@ -17,7 +17,7 @@ static const struct client_kind *const kinds[] = {
     &client_status,   &client_freeze,  &client_sequence, &client_lamport,  &client_timestamp,
     &client_vector,   &client_version, &client_tso,      &client_session,  &client_asynchronous,
     &client_workflow, &client_nested,  &client_business, &client_resource, &client_database,
-    &client_seata,
+    &client_seata,    &client_process,
 };
 #define KINDS (sizeof kinds / sizeof kinds[0])
 
@@ -340,10 +340,10 @@ uint32_t clients_kind(const char *name)
 }
 
 /* A kind that came later may take another bit than its own, so that seeds of old findings (CMakeLists.txt)
- * play what they did: the last one has the bit behind it. */
+ * play what they did: Seata's has the bit behind it.  Processes are never drawn. */
 uint32_t clients_kinds(uint64_t number)
 {
-    const uint32_t last = 1u << (KINDS - 1);
+    const uint32_t last = clients_kind("seata");
     uint32_t asking = ((uint32_t)number & (last - 1)) | ((uint32_t)(number >> 1) & last), asked = 0;
     for (uint32_t k = 0; k < KINDS; k++)
         asked += (asking & 1u << k) != 0 ? kinds[k]->weight : 0;
@@ -465,6 +465,7 @@ void clients_start(struct world *w)
 {
     for (uint32_t i = 0; i < w->knobs.clients; i++)
         think(&w->clients->clients[i]);
+    client_start_processes(w);
 }
 
 bool clients_finished(struct world *w)

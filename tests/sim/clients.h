@@ -40,6 +40,8 @@ extern const struct client_kind client_vector, client_version;
 extern const struct client_kind client_tso;
 /* clients_sessions.c */
 extern const struct client_kind client_session;
+/* clients_process.c */
+extern const struct client_kind client_process;
 
 /* How a request travels. */
 enum road {
@@ -102,6 +104,12 @@ void client_acknowledge(struct world *w, struct assent_bytes xid, struct assent_
 /* Does this run use the steps that only wait, and has the cluster reached their level? */
 bool client_may_wait(const struct world *w);
 void client_workflow_again(struct world *w, struct assent_bytes xid);
+
+/* Starts the processes of this run, if its seed has any. */
+void client_start_processes(struct world *w);
+bool client_is_process(struct assent_bytes xid);
+/* The body of the response, or NULL if the call is not for the service of the processes. */
+const char *client_serve_process(struct world *w, const struct sim_call *call);
 
 /* An application does a step of its workflow at its participant, or takes it back;
  * false: refused. */

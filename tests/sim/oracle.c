@@ -154,7 +154,8 @@ void oracle_event(struct world *w, const struct sm_event *e)
         o->n++;
         o->unfinished++;
     }
-    if (t->final && may_reopen(asked_of(w, e->xid), t->status) && strcmp(e->status, "ROLLING_BACK") == 0) {
+    if (t->final && !e->final && decision_of(e->status) == t->decision &&
+        (may_reopen(asked_of(w, e->xid), t->status) || client_is_process(e->xid))) {
         t->final = false;
         o->unfinished++;
         o->ended[t->decision]--;

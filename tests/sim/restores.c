@@ -2,7 +2,7 @@
  * Afterwards every transaction whose participants contradict its status must have an outcome.
  * One that has stored its caller's query must end as that caller's row, before and after the restore.
  * The cluster must also keep its database, its outbox rows and the archive's outcomes, whatever its clock
- * shows.
+ * shows.  Every fourth seed also runs processes (restore_process.c).
  *
  *     assent-sim-restores SEEDS          seeds 1 to SEEDS
  *     assent-sim-restores SEEDS LEVEL    under the rules of an earlier feature level
@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "restore_database.h"
+#include "restore_process.h"
 #include "statemachine/archive.h"
 
 #define EVENTS_MAX   150u
@@ -314,6 +315,21 @@ static void run_seed(uint64_t seed, unsigned level, bool is_traced, struct total
     sm_harness_close(&w.h);
 }
 
+static bool check_processes(long seeds)
+{
+    struct process_totals totals = {};
+    for (long seed = seeds < 0 ? -seeds : 4; seed <= labs(seeds); seed += 4) {
+        const char *fault = restore_run_processes((uint64_t)seed, seeds < 0, &totals);
+        if (fault != NULL) {
+            printf("%s: first with seed %ld\n", fault, seed);
+            return false;
+        }
+    }
+    printf("%" PRIu64 " processes have ended, %" PRIu64 " of them contradicted and flagged\n", totals.ended,
+           totals.flagged);
+    return true;
+}
+
 int main(int argc, char **argv)
 {
     struct totals totals = {.ended = 0};
@@ -334,7 +350,7 @@ int main(int argc, char **argv)
                (unsigned long long)totals.silent[i]);
         is_covered = is_covered && totals.flagged[i] > 0;
     }
-    bool has_failed = false;
+    bool has_failed = level >= LEVEL_PROCESSES && !check_processes(seeds);
     for (int i = 0; i < FAULT_NR; i++) {
         if (totals.faults[i].count > 0)
             printf("%s: %" PRIu64 " times, first with seed %" PRIu64 "\n", fault_texts[i],
