@@ -32,6 +32,8 @@ static const struct {
     {COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://h/b'}"},
     {COMMAND_MESSAGE_PREPARE, "{'xid':'m','queryUrl':'http://h/q','steps':[{'actionUrl':'topic://t'}]}"},
     {COMMAND_WORKFLOW_PREPARE, "{'xid':'w','callbackUrl':'http://h/w'}"},
+    {COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'http://h/p','signals':[{'name':'s'}],"
+                            "'signingKey':'0123456789abcdef0123456789abcdef'}"},
     {COMMAND_BUSINESS_PUT, "{'businessType':'b','mode':'SAGA','steps':[{'actionUrl':'http://h/a'}]}"},
     {COMMAND_RESOURCE_PUT, "{'resource':'r','kind':'mariadb','address':'h:1','user':'u'}"},
 };

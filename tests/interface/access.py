@@ -240,6 +240,11 @@ def test_a_viewer_and_the_log_get_no_data(w):
                                       "steps": [{"actionUrl": f"{w.url}/fail?{SECRET}", **data}]}),
             ("/transaction/workflow/prepare", {"xid": "flow", "name": "n", "callbackUrl": url, "data": SECRET}),
             ("/transaction/workflow/step", {"xid": "flow", "branch": "1", "op": "action", "status": "SUCCEEDED", "data": SECRET}),
+            ("/process/start", {"xid": "trip", "name": "n", "url": url, "signingKey": 32 * "k", "input": [SECRET],
+                                "signals": [{"name": "paid"}]}),
+            ("/process/signal", {"xid": "trip", "name": "paid", "value": SECRET}),
+            ("/process/advance", {"xid": "trip", "position": 0, "wait": {"name": "paid"}}),
+            ("/process/advance", {"xid": "trip", "position": 1, "end": {"result": SECRET}}),
             ("/business/pay", {"mode": "SAGA", "steps": [{"actionUrl": url, **data}]}),
             ("/topics/paid", {"url": url}),
             ("/version/increment", {"node": "n", "value": {"card": SECRET}}),
@@ -256,7 +261,7 @@ def test_a_viewer_and_the_log_get_no_data(w):
     paths = ["transaction/done", "transaction/status/done", "transaction/failing", "transaction/refused", "transaction/flow",
              "transactions", "ordering-keys", "business", "business/pay", "topics", "topics/paid", "/api/dtmsvr/query?gid=done",
              "/api/dtmsvr/all", "/api/dtmsvr/queryKV?cat=topics", "/api/dtmsvr/query?gid=dtm", "audit?xid=failure",
-             "version/current", "version/history",
+             "version/current", "version/history", "process/trip",
              *(f"transaction/{xid}{more}" for xid in ("error", "failure", "dtm") for more in ("", "/actions"))]
     readers = [lambda role, path=path: ask(w, role, ns, "GET", path)[1] for path in paths] + [
         lambda role: Native(w.node, jwt("ann", role), ns).query(QUERY_TXN, ["done"]), lambda role: read_events(w, role, ns)]

@@ -108,7 +108,7 @@ def transactions(c, url):
     c.postProcessAdvance(xid="p1", position=1, committed={"xid": "p1-0", "branch": "b", "result": 1}, wait={"name": "paid"})
     c.postProcessCancel(xid="p1", reason="changed plans")
     c.getProcessXid(xid="p1")
-    c.postTransactionXidForce(xid="p1", **why)
+    c.postTransactionXidAct(xid="p1", act="force", **why)
     c.postTransactionSaga(xid="s2", steps=[{"actionUrl": url.replace("/call", "/later"), "acknowledgeMs": 60000}])
     until(lambda: c.getTransactionXid(xid="s2").data["branches"][0]["status"] == "ACCEPTED", "the step was accepted")
     c.postTransactionXidCorrect(xid="s2", branch="01", payload={"a": 1}, **why)

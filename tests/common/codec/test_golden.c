@@ -321,6 +321,7 @@ static const struct {
     {QUERY_TXN_STATUS, "{'xid':'x'}"},
     {QUERY_TXN_STATUS, "{'xid':'x','archive':false}"},
     {QUERY_TXN_STATUS, "{'xid':'x','waitMs':5}"},
+    {QUERY_PROCESS, "{'xid':'x','waitMs':5}"},
     {QUERY_TXN, "{'xid':'x'}"},
     {QUERY_TXN, "{'xid':'x','archive':false}"},
     {QUERY_TXN_TREE, "{'xid':'x'}"},

@@ -10,6 +10,7 @@
 
 #define BRANCH "'branch':'b','confirmUrl':'http://p','cancelUrl':'http://p'"
 #define KEY    "'signingKey':'0123456789abcdef0123456789abcdef'"
+#define CALL   "'name':'f','xid':'n','branch':'b','queryUrl':'http://p'," KEY
 
 /* The other fields of each command that has a duration, and of the members of its lists. */
 static const char *const required[COMMAND_NR] = {
@@ -22,6 +23,7 @@ static const char *const required[COMMAND_NR] = {
     [COMMAND_MESSAGE_PREPARE] = "'xid':'n','queryUrl':'http://p'",
     [COMMAND_MESSAGE_SUBMIT] = "'xid':'n'",
     [COMMAND_WORKFLOW_PREPARE] = "'xid':'n'",
+    [COMMAND_PROCESS_ADVANCE] = "'xid':'p','position':0",
     [COMMAND_BUSINESS_PUT] = "'businessType':'n'",
     [COMMAND_BUSINESS_EXECUTE] = "'businessType':'b'",
     [COMMAND_TXN_ACT_MANY] = "'act':'pause','by':'ann','reason':'r','mode':'XA'",
@@ -61,6 +63,8 @@ static void write_args(const struct duration *d, uint64_t value, char *out, size
     if (has_branches || has_steps)
         fprintf(text, ",%s%s%s}]", has_steps ? "'steps':[{'actionUrl':'http://p'" : "'branches':[{" BRANCH,
                 d->list != NULL ? "," : "", d->list != NULL ? pair : "");
+    if (d->type == COMMAND_PROCESS_ADVANCE)
+        fprintf(text, ",'%s':{%s%s}", d->list, strcmp(d->list, "call") == 0 ? CALL "," : "", pair);
     if (d->list == NULL)
         fprintf(text, "%s%s", d->type == COMMAND_SESSION_OPEN ? "" : ",", pair);
     fputc('}', text);
@@ -82,6 +86,8 @@ static bool apply_duration(const struct duration *d, uint64_t value, struct effe
     ok(h, COMMAND_TXN_BEGIN, "{'xid':'t','timeoutMs':0}");
     ok(h, COMMAND_TXN_BEGIN, "{'xid':'holder','timeoutMs':0}");
     ok(h, COMMAND_FREEZE, "{'xid':'holder','resource':'held'}");
+    if (d->type == COMMAND_PROCESS_ADVANCE)
+        ok(h, COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'http://p'," KEY "}");
     write_args(d, value, args, sizeof args);
     if (d->type == COMMAND_MOVE_STEP) {
         ok(h, d->type, "{'step':'leave','cluster':'000000000000000b','endpoints':'http://b:1'}");

@@ -473,13 +473,13 @@ static void a_long_journal_ends_in_parts(void **state)
 static void values_have_limits(void **state)
 {
     (void)state;
-    const char *signal = "{'xid':'p','name':'paid','value':'%0*d'}";
-    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, signal, 65535, 0), ASSENT_TOO_LARGE);
+#define LONG_SIGNAL "{'xid':'p','name':'paid','value':'%0*d'}"
+    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, LONG_SIGNAL, 65535, 0), ASSENT_TOO_LARGE);
     assert_int_equal(run(COMMAND_PROCESS_ADVANCE, "{'xid':'p','position':0,'end':{'result':'%065535d'}}", 0),
                      ASSENT_LIMIT);
     for (unsigned i = 0; i < 1000; i++)
-        OK(run(COMMAND_PROCESS_SIGNAL, signal, i < 50 ? 65534 : 1, 0));
-    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, signal, 1, 0), ASSENT_LIMIT);
+        OK(run(COMMAND_PROCESS_SIGNAL, LONG_SIGNAL, i < 50 ? 65534 : 1, 0));
+    assert_int_equal(run(COMMAND_PROCESS_SIGNAL, LONG_SIGNAL, 1, 0), ASSENT_LIMIT);
     for (unsigned i = 0; i < 48; i++)
         OK(advance(i, "'wait':{'name':'paid'}"));
     assert_int_equal(advance(48, "'wait':{'name':'paid'}"), ASSENT_LIMIT);
