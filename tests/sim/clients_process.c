@@ -10,6 +10,7 @@
 #include "assent/error.h"
 #include "clients.h"
 #include "common/codec/bytes.h"
+#include "common/codec/commands/process.h"
 #include "common/codec/level.h"
 #include "oracle.h"
 
@@ -81,8 +82,8 @@ static struct fields open_command(struct client *c, int step, uint32_t type, uin
 
 static struct fields open_object(struct fields *f, uint32_t field, uint32_t last)
 {
-    codec_array(go_to(f, field), 1);
-    codec_array(f->w, last + 1);
+    codec_list(go_to(f, field), 1);
+    codec_list(f->w, last + 1);
     return (struct fields){f->w, 0};
 }
 
