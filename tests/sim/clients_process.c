@@ -38,7 +38,7 @@ struct trip {
     uint32_t signals; /* accepted */
     uint32_t attempt_count, undo_count;
     struct attempt attempts[ATTEMPTS_MAX];
-    char undos[SIGNALS_MAX + 2][32]; /* their branches */
+    char undos[SIGNALS_MAX + 2][64]; /* their branches */
 };
 
 struct run {
