@@ -241,6 +241,7 @@ static const struct {
     {COMMAND_ARCHIVE_ADVANCE, "{'retentionError':'e'}"},
     {COMMAND_ARCHIVE_ADVANCE, "{'hold':true}"},
     {COMMAND_TEST_WIPE, "{}"},
+    {COMMAND_TEST_WIPE, "{'development':true}"},
     {COMMAND_TEST_POLLING, "{'on':false}"},
     {COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://h/a','remark':'r'}"},
     {COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://h/a','by':'ann','reason':'r'}"},
