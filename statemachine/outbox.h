@@ -46,8 +46,8 @@ void sm_outbox_plan(struct sm *sm, const char *identity, struct sm_outbox *outbo
 enum sm_outbox_message { SM_MESSAGE_ABSENT, SM_MESSAGE_OPEN, SM_MESSAGE_ENDED, SM_MESSAGE_ENDED_LATER };
 enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_outbox *outbox,
                                                struct assent_bytes xid, int64_t time_us);
-/* Must a row that signals or cancels this process wait?  It must until the process has started, and while that
- * is in doubt. */
+/* Must a row that signals or cancels this process wait?  It must until the process has started, and while
+ * that is in doubt. */
 bool sm_outbox_awaits_process(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes id);
 /* Was the message with this stored xid made of a row with a key, before the latest restore?  Then the lost
  * cluster may have delivered it and the later rows of its key. */
@@ -56,9 +56,9 @@ bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_o
 /* Does a move let its namespace begin transactions here? */
 bool sm_outbox_is_open(struct sm *sm, const struct sm_outbox *outbox, int64_t now_us);
 
-/* Before a row starts a saga or a process, the leader commits a mark in its column `owner`.  So a row without one has
- * never run, whatever the cluster has forgotten.  A mark names the cluster since its latest restore, and the
- * elapsed time `now_us`. */
+/* Before a row starts a saga or a process, the leader commits a mark in its column `owner`.  So a row without
+ * one has never run, whatever the cluster has forgotten.  A mark names the cluster since its latest restore,
+ * and the elapsed time `now_us`. */
 #define SM_OUTBOX_MARK_BYTES 16
 void sm_outbox_make_mark(struct sm *sm, int64_t now_us, char out[SM_OUTBOX_MARK_BYTES + 1]);
 /* May a row with this mark and age have started a transaction that the state lacks?  It may if the mark is

@@ -36,8 +36,8 @@ enum outbox_statement {
     OUTBOX_SEARCH,  /* -> namespace, resource; the tables that this cluster drained before its last restore */
     OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
     /* limit, first position, a position that was taken -> xid, bytes, 1 if an earlier row holds its key,
-     * position, 1 if it starts a saga or process and has no mark; the first ready rows.  A last row without bytes means
-     * that more are still unsorted. */
+     * position, 1 if it starts a saga or process and has no mark; the first ready rows.  A last row without
+     * bytes means that more are still unsorted. */
     OUTBOX_PEEK,
     /* earlier senders -> the last position that was taken, the senders that may not have committed one up to
      * there, "t" if an earlier one may be among them.  The position is NULL if it cannot be read. */

@@ -1,7 +1,8 @@
 /* The operations of a run.
  *
  * `committed` and `failed` report what a caller's database has done, so they count even if the command is
- * refused.  Everything else must pass the fence: it is at the journal's next position, and no call is open. */
+ * refused.  Everything else must pass the fence: it is at the journal's next position, and no call is
+ * open. */
 #include <stdio.h>
 #include <sys/param.h>
 

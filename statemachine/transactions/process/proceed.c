@@ -88,7 +88,8 @@ static void append_entry(struct apply *a, struct process *p, struct process_entr
     txn_whole_due(a, p->xid, &p->txn, SM_OP_CALLBACK, a->now_us);
 }
 
-/* The attempt has ended, and its steps are compensated.  After a crash, the reason of its rollback is its message. */
+/* The attempt has ended, and its steps are compensated.  After a crash, the reason of its rollback is its
+ * message. */
 static void take_failed_attempt(struct apply *a, struct process *p, struct process_entry *entry,
                                 const struct txn *call)
 {
