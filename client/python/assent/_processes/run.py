@@ -49,7 +49,14 @@ class CallFailed(Exception):
 
 
 class SignalTimeout(Exception):
-    """The signal for which a process has waited has not arrived in time."""
+    """The signal `name`, for which a process has waited, has not arrived in time."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name)
+        self.name = name
+
+    def __str__(self) -> str:
+        return f"the signal {self.name} has not arrived in time"
 
 
 class Stop(BaseException):
@@ -173,7 +180,7 @@ class BaseRun:
             entry = self._take_entry(Operation("wait", signal.name) if signal else Operation("sleep", ""))
             self.now = EPOCH + entry["atMs"] * MILLISECOND
             if signal is not None and entry["outcome"] == "timeout":
-                raise SignalTimeout(f"the signal {signal.name} has not arrived in time")
+                raise SignalTimeout(signal.name)
             return None if signal is None or signal.kind is None else self._load_value(entry, signal.kind)
 
     async def _call(
