@@ -143,10 +143,10 @@ static const struct leader_call_type types[] = {
         {call_start_outbox_table, FOR(OPERATOR), outbox_correct_fields, SCOPED, "outbox_correct"},
     [SPECIAL_OUTBOX_SKIP] =
         {call_start_outbox_table, FOR(OPERATOR), outbox_skip_fields, SCOPED, "outbox_skip"},
-    [SPECIAL_DEV_IDLE] = {development_start_job, FOR_ANY(CLIENT), idle_fields, ANY_NODE},
-    [SPECIAL_DEV_SKIP] = {development_start_job, FOR_ANY(CLIENT), skip_fields, ANY_NODE},
-    [SPECIAL_DEV_MESSAGES] = {development_start_job, FOR_ANY(CLIENT), NULL, ANY_NODE},
-    [SPECIAL_DEV_RESET] = {development_start_job, FOR_ANY(CLIENT), NULL, ANY_NODE},
+    [SPECIAL_DEV_IDLE] = {development_start_job, FOR_ALL(CLIENT), idle_fields, ANY_NODE},
+    [SPECIAL_DEV_SKIP] = {development_start_job, FOR_ALL(CLIENT), skip_fields, ANY_NODE},
+    [SPECIAL_DEV_MESSAGES] = {development_start_job, FOR_ALL(CLIENT), NULL, REPEATABLE | ANY_NODE},
+    [SPECIAL_DEV_RESET] = {development_start_job, FOR_ALL(CLIENT), NULL, ANY_NODE},
 };
 /* clang-format on */
 static_assert(sizeof types / sizeof types[0] <= SPECIAL_LIMIT, "local routes have the higher numbers");

@@ -17,9 +17,10 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[2] / "lib"))
 from databases import MySql, Postgres  # noqa: E402
 from development import DevelopmentNode  # noqa: E402
+from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from participant import Participant  # noqa: E402
-from processes import PATIENCE_S, free_ports  # noqa: E402
+from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 BUILD = Path(sys.argv[1]).resolve()
 ASSENTD = BUILD / "node/assentd"
@@ -78,6 +79,15 @@ def is_about(ms, days_ahead):
     return abs(ms - time.time() * 1000 - days_ahead * DAY_MS) < HOUR_MS / 2
 
 
+def read_instructions(env, stop_signal):
+    with subprocess.Popen([ASSENTD, "dev"], stdout=subprocess.PIPE, text=True, env=env) as process:
+        first = process.stdout.readline()
+        process.send_signal(stop_signal)
+        text = first + process.stdout.read()
+    assert process.returncode == 0
+    return text
+
+
 def check_start(folder):
     env = {**os.environ, "TMPDIR": str(folder), "ASSENT_HTTP_IDLE_S": "not for it"}
     with DevelopmentNode(ASSENTD, env=env) as node:
@@ -85,18 +95,10 @@ def check_start(folder):
         assert len(node.ready["propagationKey"]) >= 32 and len(list(folder.iterdir())) == 1
         assert node.address in run_refused("dev", "--port", node.address.split(":")[1])
     assert not list(folder.iterdir())
-    with socket.socket() as usual:
-        usual.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            usual.bind(("127.0.0.1", 8080))
-            usual.listen()
-        except OSError:
-            pass  # it is taken already
-        with subprocess.Popen([ASSENTD, "dev"], stdout=subprocess.PIPE, text=True, env=env) as process:
-            first = process.stdout.readline()
-            process.send_signal(signal.SIGHUP)
-            text = first + process.stdout.read()
-    assert process.returncode == 0 and not list(folder.iterdir())
+    assert "export ASSENT_ENDPOINTS=127.0.0.1:8080\n" in read_instructions(env, signal.SIGINT)
+    with socket.create_server(("127.0.0.1", 8080)):
+        text = read_instructions(env, signal.SIGHUP)
+    assert not list(folder.iterdir())
     assert "export ASSENT_ENDPOINTS=127.0.0.1:" in text and ":8080\n" not in text, text
     assert "export ASSENT_PROPAGATION_KEY=" in text and max(map(len, text.splitlines())) <= 80, text
     assert "0 to 65535" in run_refused("dev", "--port", "65536")
@@ -297,7 +299,7 @@ def check_outbox(database):
         insert_row(database, "9")
         assert list_payloads(node) == [9]
         database.execute("alter table assent_outbox rename to gone")
-        assert "the outbox table of shop fails: " in node.refuse("POST", "/dev/idle", {"timeoutMs": 2000})
+        until(lambda: "the outbox table of shop fails: " in node.refuse("POST", "/dev/idle", {"timeoutMs": 200}), "it is named")
         reset(node)
         assert not list_payloads(node)
         database.execute("alter table gone rename to assent_outbox")
@@ -333,4 +335,5 @@ def main(*names):
 
 
 if __name__ == "__main__":
+    isolate_network()  # for the usual ports
     main(*sys.argv[2:])
