@@ -21,6 +21,10 @@ CALLS: list[tuple[str | None, ...]] = []
 
 
 def take_call(call):
+    if call.path == "/process":  # the number of its runs varies, and so do the branches of its undos
+        if call.headers.get("Assent-Op") == "compensate":
+            CALLS.append((call.path, re.sub(r'"startedMs":\d+', "", call.body.decode("latin1"))))
+        return 200, b'{"step":"done"}'
     names = ("Assent-Xid", "Assent-Branch", "Assent-Op", "Content-Type", "X-Key")
     CALLS.append((call.path, call.body.decode("latin1"), *(call.headers.get(name) for name in names)))
     return 200, b"{}"
@@ -54,11 +58,12 @@ def requests(url):
         ("POST", "/transaction/workflow/step", done), ("POST", "/transaction/workflow/prepare", flow),
         ("POST", "/transaction/workflow/end", {"xid": "w", "status": "SUCCEEDED", "result": {"r": SECRET}}),
         ("GET", "/transaction/w", None),
-        ("POST", "/process/start", {"xid": "p", "name": "n", "url": url + "/run", "signingKey": 32 * "k",
-                                    "input": PAYLOAD, "signals": [{"name": "paid"}]}),
+        ("POST", "/process/start", {"xid": "p", "name": "n", "url": url + "process", "signingKey": 32 * "k",
+                                    "input": PAYLOAD, "signals": [{"name": "paid", "hasUndo": True}]}),
         ("POST", "/process/signal", {"xid": "p", "name": "paid", "value": PAYLOAD}),
         ("POST", "/process/advance", {"xid": "p", "position": 0, "wait": {"name": "paid"}}),
-        ("POST", "/process/advance", {"xid": "p", "position": 1, "end": {"result": PAYLOAD}}),
+        ("POST", "/process/advance", {"xid": "p", "position": 1, "end": {"failure": "no room"}}),
+        ("GET", "/process/p" + WAIT, None),
         ("PUT", "/business/pay", kind), ("PUT", "/business/pay", kind), ("GET", "/business/pay", None),
         ("POST", "/transaction/saga" + WAIT, buy), ("POST", "/transaction/saga", buy), ("GET", "/transaction/b", None),
         ("POST", "/transaction/begin", {"xid": "h", "headers": {"X-Key": "a\nb"}}),
