@@ -362,6 +362,18 @@ void raftlog_time_from(struct raftlog *log, int64_t time_us)
     (void)time_us;
 }
 
+void raftlog_set_wall_lead(struct raftlog *log, int64_t lead_us)
+{
+    (void)log;
+    (void)lead_us;
+}
+
+int64_t raftlog_get_wall_lead_us(const struct raftlog *log)
+{
+    (void)log;
+    return 0;
+}
+
 bool raftlog_removed(const struct raftlog *log)
 {
     assert(log != NULL);
