@@ -22,8 +22,9 @@
 static const struct assent_bytes nothing = {NULL, 0};
 
 /* Limits of a special's arguments; those of commands are checked by command_decode(). */
-static int check_special(struct arguments *a, const struct codec_node *list)
+static int check_special(struct arguments *a, uint32_t special, const struct codec_node *list)
 {
+    const bool takes_zero = special == SPECIAL_DEV_IDLE || special == SPECIAL_DEV_SKIP; /* as a duration */
     for (uint32_t i = 0; a->fields[i].name != NULL; i++) {
         const struct field *f = &a->fields[i];
         const struct codec_node *v = codec_at(list, i);
@@ -38,7 +39,7 @@ static int check_special(struct arguments *a, const struct codec_node *list)
                      (unsigned long long)f->max);
             return ASSENT_INVALID;
         }
-        if (f->kind == FIELD_UINT && codec_as_uint(v) == 0) {
+        if (f->kind == FIELD_UINT && codec_as_uint(v) == 0 && !takes_zero) {
             snprintf(a->why, sizeof a->why, "field '%s' must be 1 or more", f->name);
             return ASSENT_INVALID;
         }
@@ -68,7 +69,7 @@ static int encode(struct request *r, const struct command_session *session, cons
     struct assent_bytes bytes = codec_written(writer);
     struct command command;
     const struct codec_node *list = special ? codec_parse(r->tools.arena, bytes) : NULL;
-    status = special ? check_special(a, list)
+    status = special ? check_special(a, r->route->type, list)
                      : command_decode(r->tools.arena, bytes, r->route->kind == ROUTE_QUERY, true, &command,
                                       a->why, sizeof a->why);
     if (status == ASSENT_OK && r->route->kind == ROUTE_COMMAND)

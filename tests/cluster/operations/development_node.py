@@ -139,6 +139,7 @@ def check_deadlines(node, service):
         {"actionUrl": f"{service.url}/book", "compensateUrl": f"{service.url}/second"},
         {"branch": "paid", "acknowledgeMs": 2 * DAY_MS}]})
     assert is_about(idle(node), 0) and service.list_paths() == ["/book"]
+    assert is_about(skip(node, 0), 0)
     skip(node, DAY_MS - HOUR_MS)
     assert service.list_paths() == ["/book"]
     assert is_about(skip(node, 399 * DAY_MS + HOUR_MS), 400)
