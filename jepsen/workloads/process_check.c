@@ -1,4 +1,5 @@
 /* The checker of the workload "process"; process.h describes its events. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -104,6 +105,7 @@ static void apply_event(const struct txs *t, struct process *processes, json_t *
         return;
     }
     struct process *p = &processes[x - t->list];
+    assert(p->tx != nullptr);
     if (strcmp(kind, "refund") == 0) {
         p->signals[number].undos++;
     } else if (strcmp(kind, "unstart") == 0) {
