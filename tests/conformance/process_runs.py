@@ -265,8 +265,8 @@ def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
 def a_process_that_reaches_a_limit_is_undone(shop, id):
     """A real journal takes too long to fill; faults.py does that."""
     def take_only_commit(request):
-        response = shop.uplink.forward(request.with_fields(wait=None))
-        return change_headers(make_error(409, "LIMIT", "the journal is full"), response.headers)
+        shop.uplink.forward(request.with_fields(wait=None))
+        return make_error(409, "LIMIT", "the journal is full")
 
     with intercept_advance(shop, id, "wait", take_only_commit, ALL):
         start_process(shop, id, call("first", step("book", id)), sleep(ms=1, swallow=True), call("second"))
