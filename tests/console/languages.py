@@ -19,11 +19,10 @@ from world import World, require_browser  # noqa: E402
 
 
 def tell_the_story(w: World, shops: services.World) -> None:
-    """The first service is the caller, and the step of the last one fails."""
+    """The first service is the caller, and the step of the last one fails, which is compensated in any case."""
     caller, *called = shops.services
     id = services.draw_id()
-    steps = [{"do": name, "id": id, "language": shop.label}
-             for name, shop in zip(("book", "hold", "book", "charge"), shops.services, strict=True)]
+    steps = [{"do": name, "id": id} for name in ("book", "hold", "book", "charge")]
     calls = [shop.make_call(step | {"fail": shop is called[-1]}) for shop, step in zip(called, steps[1:], strict=True)]
     assert caller.order(id, steps[0], *calls) == "rolled back" and shops.await_end(id) == "ROLLED_BACK"
     xid = shops.find_xid(id)
@@ -31,9 +30,9 @@ def tell_the_story(w: World, shops: services.World) -> None:
         w.text(".story", "charge 执行失败" if chinese else "charge failed")
     story = read_story(w)
     assert re.fullmatch("book ran\nhold ran\nbook ran\ncharge failed: .*the step was told to fail.*\n"
-                        "charge had nothing to undo\nbook was undone\nhold was undone\nbook was undone", "\n".join(story)), story
+                        "charge was undone\nbook was undone\nhold was undone\nbook was undone", "\n".join(story)), story
     for shop, arguments in zip(shops.services, w.read_texts(".arguments pre"), strict=True):
-        assert f'"{shop.label}"' in arguments and shop.name not in arguments, arguments
+        assert id in arguments and shop.name not in arguments, arguments
     shown = w.cluster.ctl("txn", "show", xid, check=True).stdout
     assert re.findall("Z  ((?:book|hold|charge) .*)", shown) == story, shown
     w.no_complaint()
