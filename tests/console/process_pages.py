@@ -79,8 +79,11 @@ def a_process_is_found_retried_signalled_and_cancelled(w: World) -> None:
         w.text(".note.process", "Sleep is in progress")
         assert "1999" in w.text(".signal", "Used").text
         open_action(w, "back")
-        assert w.read_texts("dialog .calls b") == ["Undo of a signal or of the start", "Undo of reserveSeat"]
+        trips.post("/process/signal", xid="trip-7", name="paid", value=2999)
         sign_dialog(w)
+        w.click("dialog button", "Cancel the process")
+        w.text("dialog .note.bad", "Nothing was changed")
+        assert w.read_texts("dialog .calls b") == ["Undo of a signal or of the start"] * 2 + ["Undo of reserveSeat"]
         w.click("dialog button", "Cancel the process")
         await_applied(w)
         w.text(".title .badge", "Rolled back")

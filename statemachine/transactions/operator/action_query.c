@@ -230,7 +230,7 @@ static void write_report(const struct subject *s, struct codec_writer *out)
 {
     codec_pair_cstr(out, "decidedBy", name_decider(&s->t));
     if (s->a->level >= LEVEL_PREVIEWED_ACTIONS) {
-        const struct fingerprint state = fingerprint_make(s->a->txn, s->xid, &s->t);
+        const struct fingerprint state = fingerprint_make(s->a, s->xid, &s->t);
         codec_pair_cstr(out, "state", state.text);
     }
     cause_write_pair(out, "cause", s->t.reason);

@@ -7,6 +7,7 @@
 
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/result.h"
 
 static uint64_t hash_numbers(uint64_t hash, const uint64_t *numbers, size_t n)
@@ -61,12 +62,25 @@ static uint64_t hash_branches(uint64_t hash, struct store_txn *store, struct ass
     return hash;
 }
 
-struct fingerprint fingerprint_make(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+static uint64_t hash_process(uint64_t hash, const struct apply *a, struct assent_bytes xid)
+{
+    const struct process_wait wait = process_find_wait(a->txn, a->wall, a->now_us, xid);
+    const uint64_t counts[] = {wait.positions, wait.signals};
+    struct txn call;
+    hash = hash_numbers(hash, counts, sizeof counts / sizeof counts[0]);
+    if (wait.kind != PROCESS_AWAITS_CALL || !txn_load(a->txn, key_bytes(&wait.name), &call))
+        return hash;
+    return hash_heads(hash, a->txn, key_bytes(&wait.name), &call);
+}
+
+struct fingerprint fingerprint_make(const struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct fingerprint out;
-    uint64_t hash = hash_heads(0, store, xid, t);
-    if (t->mode != TXN_MODE_WORKFLOW) /* its steps are only records */
-        hash = hash_branches(hash, store, xid, t);
+    uint64_t hash = hash_heads(0, a->txn, xid, t);
+    if (t->process.is_process)
+        hash = hash_process(hash, a, xid);
+    else if (t->mode != TXN_MODE_WORKFLOW) /* whose steps are only records */
+        hash = hash_branches(hash, a->txn, xid, t);
     (void)snprintf(out.text, sizeof out.text, "%016" PRIx64, hash);
     return out;
 }

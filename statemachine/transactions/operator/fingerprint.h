@@ -13,7 +13,7 @@ struct fingerprint {
     char text[16 + 1];
 };
 
-/* Reads the transaction's branches, and the heads of those nested in it. */
-struct fingerprint fingerprint_make(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
+/* Reads the transaction's branches, and the heads of those nested in it or of its open call. */
+struct fingerprint fingerprint_make(const struct apply *a, struct assent_bytes xid, const struct txn *t);
 
 #endif /* STATEMACHINE_OPERATOR_FINGERPRINT_H */

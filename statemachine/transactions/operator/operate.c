@@ -234,7 +234,7 @@ static int check_state(struct apply *a, struct assent_bytes xid, const struct tx
 {
     if (o->state.size == 0)
         return ASSENT_OK;
-    const struct fingerprint present = fingerprint_make(a->txn, xid, t);
+    const struct fingerprint present = fingerprint_make(a, xid, t);
     if (bytes_equal(o->state, bytes_of(present.text)))
         return ASSENT_OK;
     return refuse(a, ASSENT_CONFLICT, "the transaction has changed since the preview");

@@ -48,12 +48,13 @@ void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 /* ---- for queries ---- */
 
-/* What it waits for, beside its own call. */
+/* What it waits for, beside its own call.  The state that an action names depends on it (fingerprint.h). */
 struct process_wait {
     enum { PROCESS_AWAITS_NOTHING, PROCESS_AWAITS_CALL, PROCESS_AWAITS_SIGNAL, PROCESS_AWAITS_TIME } kind;
-    struct store_key name; /* of the signal, or the stored xid of the call */
-    int64_t until_us;      /* elapsed time; 0: there is no limit */
-    int64_t ready_us;      /* since when it could have moved */
+    struct store_key name;       /* of the signal, or the stored xid of the call */
+    int64_t until_us;            /* elapsed time; 0: there is no limit */
+    int64_t ready_us;            /* since when it could have moved */
+    uint32_t positions, signals; /* that it has so far */
 };
 struct process_wait process_find_wait(struct store_txn *store, const struct wall *wall, int64_t now_us,
                                       struct assent_bytes xid);

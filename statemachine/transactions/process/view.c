@@ -182,7 +182,7 @@ struct process_wait process_find_wait(struct store_txn *store, const struct wall
     const struct process_state *s = &p.state;
     if (!process_load(store, xid, &p))
         return (struct process_wait){.kind = PROCESS_AWAITS_NOTHING};
-    struct process_wait wait = {.ready_us = s->ready_us};
+    struct process_wait wait = {.ready_us = s->ready_us, .positions = s->length, .signals = s->signals};
     if (s->phase == PROCESS_WAITING) {
         process_load_entry(&p, s->length, &entry);
         wait.kind = entry.kind == ENTRY_WAIT ? PROCESS_AWAITS_SIGNAL : PROCESS_AWAITS_TIME;
