@@ -3,7 +3,8 @@
 
     search.py SOURCES
 
-Each term must be in the index, in a link to its page, and on that page.  Exit: 0, or 1 and what is missing."""
+Each term must be in the index, in a link to its page, and on that page.  Each question of a newcomer must be a link in
+the index and in the README, and on its page.  Exit: 0, or 1 and what is missing."""
 import re
 import sys
 from pathlib import Path
@@ -20,15 +21,28 @@ PAGES = {
     "isolation": "reference/locks.md",
     "fsync": "reference/guarantees.md",
 }
+QUESTIONS = {
+    "test your service": "how-to/test-your-service.md",
+    "while the cluster is down": "how-to/cluster-outage.md",
+    "make a request safe to retry": "how-to/retry-a-request.md",
+    "run a long process": "how-to/run-a-long-process.md",
+    "deploy a change to a step": "how-to/deploy-a-step.md",
+    "find out why an order failed": "how-to/why-an-order-failed.md",
+}
+
+
+def has_link(origin: Path, term: str, page: Path) -> bool:
+    links = re.findall(r"\[([^\]]*)\]\(([^)#]*)", origin.read_text(encoding="utf-8"))
+    return any(term.lower() in text.lower() and origin.parent / target == page for text, target in links)
 
 
 def main(sources: str) -> None:
     docs = Path(sources) / "docs"
-    links = re.findall(r"\[([^\]]*)\]\(([^)#]*)", (docs / "README.md").read_text(encoding="utf-8"))
     faults = []
-    for term, page in PAGES.items():
-        if not any(term.lower() in text.lower() and target == page for text, target in links):
-            faults.append(f"docs/README.md has no link to {page} with the words '{term}'")
+    for term, page in (PAGES | QUESTIONS).items():
+        for origin in ["docs/README.md", "README.md"] if term in QUESTIONS else ["docs/README.md"]:
+            if not has_link(Path(sources, origin), term, docs / page):
+                faults.append(f"{origin} has no link to {page} with the words '{term}'")
         if term.lower() not in " ".join((docs / page).read_text(encoding="utf-8").lower().split()):
             faults.append(f"docs/{page} does not contain '{term}'")
     sys.exit("\n".join(faults) or 0)

@@ -22,6 +22,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import textwrap
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -182,9 +183,13 @@ def run_junit(path, classes, folder, environment):
 
 
 def run_fixture(build, cache, folder, classes):
-    """The fixture starts its own node.  The example's process is the one that the manual shows."""
+    """The fixture starts its own node.  The example's process and the recipes are those that the manual shows."""
     process = (EXAMPLE / "src/main/java/shop/Fulfilment.java").read_text(encoding="utf-8").split("\n\n", 2)[2]
     assert process in (SOURCES / "docs/reference/processes-java.md").read_text(encoding="utf-8")
+    recipes = (HERE / "fixture/src/assent/fixture/Recipes.java").read_text(encoding="utf-8")
+    for name in "retry-a-request.md", "why-an-order-failed.md":
+        [recipe] = re.findall(r"```java\n(.*?)```", (SOURCES / "docs/how-to" / name).read_text(encoding="utf-8"), re.DOTALL)
+        assert textwrap.indent(recipe, "    ") in recipes, name
     compiled, others = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT), HERE / "fixture").split(":", 1)
     isolate_network()
     with Servers(build, folder) as servers:

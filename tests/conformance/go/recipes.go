@@ -1,12 +1,13 @@
 //go:build recipes
 
-// The recipes of docs/reference/go.md. recipes_test.go compares them with the page, and compiles them.
+// The recipes of docs/reference/go.md and the how-to guides. recipes_test.go compares them with the pages, and compiles them.
 package main
 
 import (
 	"context"
 	"database/sql"
 	"errors"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -111,4 +112,32 @@ func UseError(w http.ResponseWriter, err error) {
 	if errors.As(err, &refusal) && refusal.Retryable {
 		w.WriteHeader(http.StatusServiceUnavailable) // the provider sends its webhook again
 	}
+}
+
+type chargeStep = func(context.Context, int) (string, error)
+
+func CheckOut(ctx context.Context, service *assent.Service[pgx.Tx], charge chargeStep, id string, cents int) (receipt string, err error) {
+	err = service.Transaction(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		tag, err := tx.Exec(ctx, "insert into checkout (id) values ($1) on conflict do nothing", id)
+		if err != nil {
+			return err
+		}
+		if tag.RowsAffected() == 0 {
+			return tx.QueryRow(ctx, "select receipt from checkout where id = $1", id).Scan(&receipt)
+		}
+		if receipt, err = charge(ctx, cents); err != nil {
+			return err
+		}
+		_, err = tx.Exec(ctx, "update checkout set receipt = $1 where id = $2", receipt, id)
+		return err
+	})
+	return receipt, err
+}
+
+func UseBusinessKey(ctx context.Context, service *assent.Service[pgx.Tx], charge chargeStep, id string, cents int) error {
+	return service.Transaction(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		slog.Info("ordering", "order", id, "xid", assent.XID(ctx))
+		_, err := charge(ctx, cents)
+		return err
+	}, assent.BusinessKey("order-"+id))
 }

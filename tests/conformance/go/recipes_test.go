@@ -11,7 +11,11 @@ func TestTheRecipesOfTheManualCompile(t *testing.T) {
 	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	read := func(path string) string { return string(must(os.ReadFile(path))) }
 	source := squeeze(read("recipes.go") + read("../../projects/go/shop.go") + read("../../projects/go/shop_test.go"))
-	blocks := strings.Split(read("../../../docs/reference/go.md")+read("../../../docs/how-to/test-your-service.md"), "```go\n")[1:]
+	var pages string
+	for _, page := range []string{"reference/go", "how-to/test-your-service", "how-to/retry-a-request", "how-to/why-an-order-failed"} {
+		pages += read("../../../docs/" + page + ".md")
+	}
+	blocks := strings.Split(pages, "```go\n")[1:]
 	if len(blocks) == 0 {
 		t.Error("the page has no recipe")
 	}

@@ -1,4 +1,4 @@
-// What the recipes of docs/reference/typescript.md take from the application. ./test compiles them with this file.
+// What the recipes of the manual take from the application. ./test compiles them with this file.
 import type { Service, Step } from "assent";
 import type { NodePgDatabase } from "drizzle-orm/node-postgres";
 import { integer, pgTable } from "drizzle-orm/pg-core";
@@ -11,6 +11,7 @@ declare global {
   const db: NodePgDatabase;
   const service: Service<Parameters<Parameters<NodePgDatabase["transaction"]>[0]>[0]>;
   const reserve: Step<number, void>;
+  const charge: Step<number, string>;
   const orderFromSupplier: Step<number, void>;
   const orderFromPartner: Step<number, void>;
   function refund(tx: unknown, payment: string): Promise<void>;
