@@ -28,18 +28,23 @@ from world import World, require_browser  # noqa: E402
 SECRET = "a secret of more than thirty-two bytes"
 NUMBERS = itertools.count()
 
-# Buttons that differ only in their row count as one; of these it returns the last.  Those that remove come last.
-FIND_BUTTON = """
-    const pressed = arguments[0], name = (b) => [b.closest('.card')?.querySelector('h2')?.firstChild.textContent, b.className,
-        b.title || b.textContent].join('|').replace(/\\d+/g, '');
-    const left = [...document.querySelectorAll('main button:enabled')].filter(b => b.offsetParent && !pressed.includes(name(b)));
-    const button = left.findLast(b => !b.matches('.danger, .mono') && b.textContent !== 'Unsubscribe') ?? left.at(-1);
-    return button ? [button, name(button)] : null"""
 # Without the numbers and times, which change by themselves.
 READ_PAGE = """
     const main = document.querySelector('main').cloneNode(true);
     main.querySelectorAll('time, .gantt, .loading, .db-health, .capacity, .warnings, .archive-state').forEach(e => e.remove());
     return [location.hash, main.textContent.replace(/[\\d.,]+( (ms|s|min))?/g, '')]"""
+# Buttons that differ only in their row count as one, of which it takes the last.  Those that remove come last.  It is
+# one script, so that no redraw comes between.  Returns the button's name, and the page before.
+PRESS_NEXT = """
+    const pressed = arguments[0], name = (b) => [b.closest('.card')?.querySelector('h2')?.firstChild.textContent, b.className,
+        b.title || b.textContent].join('|').replace(/\\d+/g, '');
+    const left = [...document.querySelectorAll('main button:enabled')].filter(b => b.offsetParent && !pressed.includes(name(b)));
+    const button = left.findLast(b => !b.matches('.danger, .mono') || b.closest('.answer')) ?? left.at(-1);
+    if (!button) return null;
+    const found = [name(button), (() => {%s})()];
+    document.querySelectorAll('.toast').forEach(e => e.remove());
+    button.click();
+    return found""" % READ_PAGE
 FILL_DIALOG = """
     for (const input of document.querySelectorAll('dialog :is(input, textarea)'))
         if (input.name in arguments[0] && (input.value === '' || input.name === 'url')) input.value = arguments[0][input.name]"""
@@ -92,15 +97,11 @@ class Presser:
             w.until("the dialog closes", lambda: not w.find("dialog"))
         return refusal
 
-    def press(self, button: Any, name: str) -> None:
+    def await_effect(self, name: str, before: Any) -> None:
         w = self.w
-        self.run_script("document.querySelectorAll('.toast').forEach(e => e.remove()); arguments[0].scrollIntoView("
-                        "{block: 'center'})", button)
-        before = self.run_script(READ_PAGE)
-        button.click()
         w.until(f"{name} changes something", lambda: w.find("dialog, .toast") or self.run_script(READ_PAGE) != before)
         refusal = self.confirm_dialog() if w.find("dialog") else ""
-        assert "Permission denied" not in refusal, refusal
+        assert "Permission denied" not in refusal and not (refusal and name.endswith("|Change")), f"{name}: {refusal}"
         w.no_complaint()
         self.count += 1
         print(f"  {name} {refusal}", flush=True)
@@ -114,11 +115,13 @@ class Presser:
                 self.w.browser.execute_async_script(  # the console's own listener comes first
                     "addEventListener('hashchange', () => arguments[1](), {once: true}); location.hash = arguments[0]", address)
                 self.w.text("main", ready)
+                if address == "#/play":
+                    self.w.select("pace", "steps")  # which has a button of its own
             self.await_rest()
-            if not (found := self.run_script(FIND_BUTTON, pressed)):
+            if not (found := self.run_script(PRESS_NEXT, pressed)):
                 return
-            self.press(*found)
-            pressed.append(found[1])
+            self.await_effect(*found)
+            pressed.append(found[0])
         raise AssertionError(f"the buttons do not end: {pressed}")
 
 

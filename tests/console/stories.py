@@ -6,7 +6,7 @@ from typing import Any, Iterator
 from operations import WHY, use_each_language
 from pages import begin
 from participant import Call, Participant
-from reports import KEY, SLOW, await_failures
+from reports import KEY, SLOW
 from world import World
 
 
@@ -98,8 +98,7 @@ def an_approval_says_that_it_timed_out(w: World) -> None:
 def a_skipped_compensation_is_named(w: World) -> None:
     with run_shop() as url:
         submit_saga(w, "skipped", url, ("reserve", "take", "down"), ("charge", "declined", ""))
-        await_status(w, "skipped", "ROLLING_BACK")
-        await_failures(w, "skipped")
+        w.until("the compensation fails", lambda: "HTTP 500" in w.api("GET", "/transaction/skipped")["lastError"])
         w.api("POST", "/transaction/skipped/skip", {"branch": "reserve", **WHY})
     for chinese in use_each_language(w, "#/transaction/skipped", "skipped"):
         w.text(".story", "运维人员跳过了它的补偿" if chinese else "reserve was not undone: an operator skipped its compensation")

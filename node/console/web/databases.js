@@ -134,6 +134,7 @@ function edit(r, done) {
             session.name = values.by;
             const path = `/resource/${encodeURIComponent(r.resource ?? resource)}`;
             if (!r.resource) await guard.check(resource, path);
+            if (values.kind !== "kafka") delete values.fencing;
             await send("PUT", path, broker ? values : { ...values, pool: Number(values.pool) });
             done();
             return t("saved");
