@@ -362,6 +362,11 @@ void databases_drop(struct databases_request *r)
     uv_close((uv_handle_t *)&r->timer, on_freed);
 }
 
+void databases_close_unused(struct databases *dbs)
+{
+    (void)dbs;
+}
+
 void databases_metrics(const struct databases *dbs, struct databases_metrics *out)
 {
     (void)dbs;
