@@ -219,7 +219,7 @@ func (p *Process[Tx, I, R]) submit(ctx context.Context, verb, id string, body fi
 	case s.isRecording():
 		return s.runLocal(ctx, localPlan{}, func(ctx context.Context, l *local[Tx]) error { return writeRow(ctx, l.tx) })
 	}
-	return s.Do(ctx, http.MethodPost, "/process/"+verb, body, nil)
+	return s.send(ctx, request{method: http.MethodPost, path: "/process/" + verb, body: body, isShared: verb == "start"})
 }
 
 // ProcessState is the progress of a process. Its Status is ACTIVE until the function has returned or is cancelled.

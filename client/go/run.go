@@ -199,7 +199,8 @@ func (r *Run[Tx]) post(body fields, data any) (replacement fields, err error) {
 	if r.committed != nil {
 		body["committed"] = r.committed
 	}
-	err = r.service.send(r.ctx, request{method: http.MethodPost, path: "/process/advance", body: body, data: data, isUrgent: true})
+	err = r.service.send(r.ctx, request{method: http.MethodPost, path: "/process/advance", body: body, data: data, isUrgent: true,
+		isShared: true})
 	switch {
 	case hasCode(err, "LIMIT"):
 		return makeFailure(err), err

@@ -15,6 +15,8 @@
 #define STEP     "/transaction/step"
 #define CONCLUDE "/transaction/conclude"
 #define ROLLBACK "/transaction/rollback"
+#define START    "/process/start"
+#define ADVANCE  "/process/advance"
 
 static constexpr uint32_t MEMBERS_MAX = 64;
 /* As much as a request alone could carry.  An invalid trace context is ignored, here as there. */
@@ -28,7 +30,7 @@ static const struct field member_fields[MEMBER_FIELDS + 1] = {
     [MEMBER_PATH] = {.name = "path",
                      .kind = FIELD_TEXT,
                      .flags = FIELD_REQUIRED,
-                     .words = STEP " " CONCLUDE " " ROLLBACK},
+                     .words = STEP " " CONCLUDE " " ROLLBACK " " START " " ADVANCE},
     [MEMBER_BODY] = {.name = "body", .kind = FIELD_JSON},
     [MEMBER_KEY] = {.name = "idempotencyKey", .kind = FIELD_TEXT, .max = ASSENT_KEY_BYTES_MAX},
     [MEMBER_TRACEPARENT] = {.name = "traceparent", .kind = FIELD_TEXT, .max = HEADER_BYTES_MAX},
@@ -82,7 +84,8 @@ static const char *find_header(const void *data, const char *name)
 /* NULL: a batch cannot carry that path. */
 static const char *find_uri(const struct codec_node *fields)
 {
-    static const char *const uris[] = {ROUTES_BASE STEP, ROUTES_BASE CONCLUDE, ROUTES_BASE ROLLBACK};
+    static const char *const uris[] = {ROUTES_BASE STEP, ROUTES_BASE CONCLUDE, ROUTES_BASE ROLLBACK,
+                                       ROUTES_BASE START, ROUTES_BASE ADVANCE};
     const struct assent_bytes path = codec_as_bytes(codec_at(fields, MEMBER_PATH));
     for (size_t i = 0; i < sizeof uris / sizeof uris[0]; i++)
         if (bytes_equal(path, bytes_of(uris[i] + strlen(ROUTES_BASE))))
@@ -140,7 +143,9 @@ static bool is_valid_member(const struct codec_node *fields, uint32_t index, cha
 {
     if (find_uri(fields) == NULL) {
         (void)snprintf(why, ARGUMENT_WHY_MAX,
-                       "field 'requests[%u].path' must be " STEP ", " CONCLUDE " or " ROLLBACK, index);
+                       "field 'requests[%u].path' must be " STEP ", " CONCLUDE ", " ROLLBACK ", " START
+                       " or " ADVANCE,
+                       index);
         return false;
     }
     for (uint32_t i = MEMBER_KEY; i < MEMBER_FIELDS; i++) {

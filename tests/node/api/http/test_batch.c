@@ -94,6 +94,16 @@ static void members_run_in_their_order(void **)
                  "route=\"/api/v1/transaction/step\",code=\"409\"} 1\n");
 }
 
+static void a_batch_starts_and_advances_a_process(void **)
+{
+    static const char batch[] =
+        OF("{'path':'/process/start','body':{'xid':'trip','name':'trip','url':'http://127.0.0.1:1/',"
+           "'signingKey':'0123456789abcdef0123456789abcdef'}},"
+           "{'path':'/process/advance','body':{'xid':'trip','position':1,'end':{'result':7}}},"
+           "{'path':'/process/advance','body':{'xid':'trip','position':0,'end':{'result':7}}}");
+    expect_members(send_batch(1, NULL, batch), "200 409:CONFLICT 200", "\"created\":true");
+}
+
 /* The leader has all commands before it has applied one, so they share an entry. */
 static void members_do_not_wait_for_each_other(void **)
 {
@@ -294,6 +304,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(members_run_in_their_order),
+        cmocka_unit_test(a_batch_starts_and_advances_a_process),
         cmocka_unit_test(members_do_not_wait_for_each_other),
         cmocka_unit_test(an_invalid_member_fails_alone),
         cmocka_unit_test(an_invalid_batch_runs_nothing),
