@@ -15,7 +15,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 
-/** Not part of the API. Connects declared steps to global transactions; docs/reference/steps.md has the protocol. */
+/** Not part of the API. Connects declared steps to global transactions; see docs/reference/core-protocol.md. */
 public final class StepTransactions {
     private static final SecureRandom RANDOM = new SecureRandom();
 
