@@ -583,7 +583,7 @@ static void put_outboxes(struct node *node, struct text *out)
     for (enum outbox_state state = OUTBOX_READY; state < OUTBOX_SUBMITTED; state++)
         text_printf(out, "assent_outbox_rows{state=\"%s\"} %llu\n", outbox_state_name(state),
                     (unsigned long long)m.rows[state]);
-    head(out, "outbox_oldest_seconds", "gauge", "Age of the oldest of those rows.");
+    head(out, "outbox_oldest_seconds", "gauge", "Age of the oldest outbox row that is not a message yet.");
     text_printf(out, "assent_outbox_oldest_seconds %.3f\n", (double)m.oldest_ms / 1e3);
     gauge(out, "outbox_failing_tables", "Outbox tables that the leader fails to drain.", m.failing);
     counter(out, "outbox_submitted_total", "Rows of outbox tables that this node has made messages of.",

@@ -70,7 +70,7 @@ enum assent_retry {
     X(DEADLOCK, 67, 409, NEVER, "deadlock: waiting would create a cycle of waiting transactions")            \
     X(TXN_IN_DOUBT, 68, 409, NEVER, "the decision may have been lost in a restore; an operator settles it")  \
     X(QUOTA_EXCEEDED, 69, 429, LATER, "the namespace has reached one of its quotas")                         \
-    X(NAMESPACE_CLOSED, 70, 503, LATER, "the namespace accepts no new work while it is being moved")         \
+    X(NAMESPACE_CLOSED, 70, 503, LATER, "the namespace takes no new work during a move or after a restore")  \
     X(NAMESPACE_MOVED, 71, 410, NEVER, "the namespace has been moved to another cluster")
 
 enum assent_error {
