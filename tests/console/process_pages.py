@@ -109,6 +109,7 @@ def assentctl_operates_on_processes_and_both_show_a_failure(w: World) -> None:
         trips.is_changed = True
         run_ctl(w, "process", "signal", "trip-8", "paid", "false", "--reason", "a test")
         await_text("trip-8", "expected the call book")
+        trips.post("/transaction/trip-8/pause", **WHY)  # so that no run comes by itself
         trips.is_changed = False
         run_ctl(w, "process", "retry", "trip-8", "--by", "ann", "--reason", "a test")
         run_ctl(w, "process", "cancel", "trip-9", "--reason", "a test")
