@@ -30,6 +30,7 @@ static json_int_t read_number(json_t *texts, struct piece row, const char *name)
 
 struct story {
     json_t *texts;
+    json_int_t decided_us, finished_us;
     struct line {
         json_int_t time_us, rank;
         size_t position;
@@ -147,10 +148,14 @@ static void add_timeline(struct story *s, struct piece txn)
     }
 }
 
-/* The journal has milliseconds, so an entry follows the steps of its millisecond. */
-static json_int_t read_journal_time(struct story *s, struct piece row)
+/* A process has milliseconds.  Its event follows the steps of that millisecond, but precedes the
+ * decision and the end. */
+static json_int_t read_process_time(struct story *s, struct piece row, const char *name)
 {
-    return MIN(MAX(read_number(s->texts, row, "atMs"), 0), LLONG_MAX / 2000) * 1000 + 999;
+    const json_int_t ms = MIN(MAX(read_number(s->texts, row, name), 0), LLONG_MAX / 2000);
+    if (s->decided_us / 1000 == ms)
+        return s->decided_us;
+    return s->finished_us / 1000 == ms ? s->finished_us : ms * 1000 + 999;
 }
 
 static void add_entry(struct story *s, struct piece entry)
@@ -174,7 +179,7 @@ static void add_entry(struct story *s, struct piece entry)
             continue;
         (void)snprintf(subject, sizeof subject, "%s%s", phrases[i].subject,
                        read_text(s->texts, entry, "name"));
-        add_line(s, read_journal_time(s, entry), -1, subject, phrases[i].phrase,
+        add_line(s, read_process_time(s, entry, "atMs"), -1, subject, phrases[i].phrase,
                  read_text(s->texts, entry, "message"));
     }
 }
@@ -191,8 +196,12 @@ static void add_process(struct story *s, const struct process_view *process)
     for (struct piece rest = piece_enter(piece_member(process->shown, "signals"));
          piece_next(&rest, &key, &row);) {
         (void)snprintf(subject, sizeof subject, "the signal %s", read_text(s->texts, row, "name"));
-        add_line(s, read_journal_time(s, row), -2, subject, "arrived", "");
+        add_line(s, read_process_time(s, row, "atMs"), -2, subject, "arrived", "");
+        if (piece_member(row, "undoneMs").size > 0)
+            add_line(s, read_process_time(s, row, "undoneMs"), -1, subject, "was undone", "");
     }
+    if (piece_member(process->shown, "undoneMs").size > 0)
+        add_line(s, read_process_time(s, process->shown, "undoneMs"), 0, "the start", "was undone", "");
 }
 
 static int compare_lines(const void *first, const void *second)
@@ -208,6 +217,8 @@ static int compare_lines(const void *first, const void *second)
 void story_show(struct piece txn, const struct process_view *process)
 {
     struct story s = {.texts = json_array()};
+    s.decided_us = read_number(s.texts, txn, "decidedUs");
+    s.finished_us = read_number(s.texts, txn, "finishedUs");
     add_timeline(&s, txn);
     add_steps(&s, txn, "");
     add_process(&s, process);

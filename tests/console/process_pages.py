@@ -26,7 +26,7 @@ class Trips(Participant):
 
     def start(self, xid: str) -> None:
         self.post("/process/start", xid=xid, name="trip", url=f"{self.url}/assent/steps/assent-process", signingKey=KEY,
-                  input={"to": "上海"}, signals=[{"name": "paid", "hasUndo": True}])
+                  input={"to": "上海"}, hasUndo=xid == "trip-8", signals=[{"name": "paid", "hasUndo": True}])
 
     def take_call(self, call: Call) -> tuple[int, bytes, dict[str, str]]:
         if call.headers["Assent-Op"] == "callback":
@@ -88,7 +88,8 @@ def a_process_is_found_retried_signalled_and_cancelled(w: World) -> None:
         await_applied(w)
         w.text(".title .badge", "Rolled back")
     w.text(".signal", "Undone")
-    w.text(".story", "was undone")
+    w.text(".story", "reserveSeat was undone")
+    w.text(".story", "Signal paid was undone")
     assert read_story(w) == ["book › reserveSeat ran", "Call book has returned", "Wait for paid got its signal",
                              "book › reserveSeat was undone"], read_story(w)
     w.save_screenshot("en-process-cancelled")
@@ -114,13 +115,15 @@ def assentctl_operates_on_processes_and_both_show_a_failure(w: World) -> None:
         run_ctl(w, "process", "retry", "trip-8", "--by", "ann", "--reason", "a test")
         run_ctl(w, "process", "cancel", "trip-9", "--reason", "a test")
         await_text("trip-9", "book > reserveSeat was undone")
-        shown = await_text("trip-8", "book > reserveSeat was undone")
+        shown = await_text("trip-8", "the start was undone")
     places = [shown.index(text) for text in ("the payment was reversed", "book > reserveSeat ran", "the call book has returned",
-                                             "the signal paid arrived", "the wait for paid got its signal", "was undone")]
+                                             "the signal paid arrived", "the wait for paid got its signal",
+                                             "the signal paid was undone", "reserveSeat was undone", "the start was undone")]
     assert places == sorted(places), shown
     assert json.loads(run_ctl(w, "--json", "txn", "show", "trip-8"))["progress"]["signals"][0]["state"] == "UNDONE"
     for chinese in use_each_language(w, f"#/transaction/trip-8?namespace={NAMESPACE}", "process-failed"):
         w.text(".note .cause", f"{'流程失败：' if chinese else 'The process has failed: '}the payment was reversed")
+        w.text(".story", "流程的启动已撤销" if chinese else "The start was undone")
     w.no_complaint()
 
 

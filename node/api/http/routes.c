@@ -468,11 +468,11 @@ SHAPE(process_entry, "JournalEntry", WORD("kind", ENTRY_KINDS), TEXT("name"),
       MAYBE(BOOL, "valueOmitted"), MAYBE(TEXT, "message"), MAYBE(BOOL, "refused"));
 SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "value"),
       MAYBE(BOOL, "valueOmitted"), UINT("atMs"), WORD("state", "UNUSED USED UNDOING UNDONE FLAGGED"),
-      MAYBE(UINT, "position"));
+      MAYBE(UINT, "position"), MAYBE(UINT, "undoneMs"));
 SHAPE(process, "Process", TEXT("xid"), MAYBE(TEXT, "incarnation"), TEXT("name"), UINT("version"), JSON("input"),
       JSON("context"), UINT("startedMs"), WORD("status", WORDS_STATUS), UINT("failures"),
       {"outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME}, MAYBE(JSON, "result"), MAYBE(TEXT, "reason"),
-      MAYBE(BOOL, "failed"), MAYBE(TEXT, "error"),
+      MAYBE(BOOL, "failed"), MAYBE(TEXT, "error"), MAYBE(UINT, "undoneMs"),
       {"current", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_position}, LIST("journal", process_entry),
       LIST("signals", process_signal));
 SHAPE(signalled, "Signalled", TEXT("xid"), WORD("status", WORDS_STATUS),

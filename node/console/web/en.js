@@ -1041,6 +1041,8 @@ export const en = {
     "process.signals": "Signals ({n})",
     "process.signal": "Signal {name}",
     "process.signal.arrived": "arrived",
+    "process.signal.undone": "was undone",
+    "process.start.undone": "The start was undone",
     "process.signal.UNUSED": "Not used yet",
     "process.signal.USED": "Used",
     "process.signal.UNDOING": "Being undone",

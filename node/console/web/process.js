@@ -70,16 +70,30 @@ const drawNext = ({ untilMs, attempts, nextAttemptMs }) => [
 ];
 
 /**
- * The journal has milliseconds, so an entry follows the steps of its millisecond.
+ * A process has milliseconds.  Its event follows the steps of that millisecond, but not the decision or end.
+ * @param {any} tx
+ * @param {number} ms
+ */
+const placeEvent = (tx, ms) => [tx.decidedUs, tx.finishedUs].find((us) => Math.floor(us / 1000) === ms) ?? ms * 1000 + 999;
+
+/**
+ * @param {any} tx
+ * @param {any} signal
+ */
+function listSignalLines(tx, { name, atMs, undoneMs }) {
+    const describe = (/** @type {string} */ key) => [h("b", null, t("process.signal", { name })), " ", t(key)];
+    const arrival = { timeUs: placeEvent(tx, atMs), rank: -2, what: describe("process.signal.arrived") };
+    if (undoneMs === undefined) return [arrival];
+    return [arrival, { timeUs: placeEvent(tx, undoneMs), rank: -1, what: describe("process.signal.undone") }];
+}
+
+/**
+ * @param {any} tx
  * @param {any} process
  * @returns {import("./story.js").Line[]}
  */
-export const listProcessLines = (process) => [
-    ...process.signals.map((/** @type {any} */ s) => ({
-        timeUs: s.atMs * 1000 + 999,
-        rank: -2,
-        what: [h("b", null, t("process.signal", { name: s.name })), " ", t("process.signal.arrived")],
-    })),
+export const listProcessLines = (tx, process) => [
+    ...process.signals.flatMap((/** @type {any} */ signal) => listSignalLines(tx, signal)),
     ...listPositions(process).flatMap((entry) =>
         listStepLines(process.calls.get(entry.xid) ?? {}).map((line) => ({
             ...line,
@@ -87,12 +101,13 @@ export const listProcessLines = (process) => [
         })),
     ),
     ...process.journal.map((/** @type {any} */ entry) => ({
-        timeUs: entry.atMs * 1000 + 999,
+        timeUs: placeEvent(tx, entry.atMs),
         rank: -1,
         what: describePosition(entry),
         why: cutHeadline(entry.message ?? ""),
         event: LOOKS[nameEnd(entry)] ?? "RAN",
     })),
+    ...(process.undoneMs ? [{ timeUs: placeEvent(tx, process.undoneMs), rank: 0, what: t("process.start.undone") }] : []),
 ];
 
 /**

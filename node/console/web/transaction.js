@@ -386,7 +386,7 @@ export function transaction(_, xid) {
                 h(
                     "div",
                     { class: "stack" },
-                    drawStory(tx, process ? listProcessLines(process) : listWorkflowLines(tx)),
+                    drawStory(tx, process ? listProcessLines(tx, process) : listWorkflowLines(tx)),
                     process
                         ? drawJournal(process)
                         : [

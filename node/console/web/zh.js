@@ -1014,6 +1014,8 @@ export const zh = {
     "process.signals": "信号（{n}）",
     "process.signal": "信号 {name}",
     "process.signal.arrived": "已到达",
+    "process.signal.undone": "已撤销",
+    "process.start.undone": "流程的启动已撤销",
     "process.signal.UNUSED": "尚未使用",
     "process.signal.USED": "已使用",
     "process.signal.UNDOING": "撤销中",

@@ -332,10 +332,16 @@ static void finish_undo(struct apply *a, struct process *p, enum signal_state st
 {
     struct process_state *s = &p->state;
     struct process_signal signal;
+    const uint64_t undone_ms = state == SIGNAL_UNDONE ? (uint64_t)a->wall_us / 1000 : 0;
     if (s->undo == PROCESS_UNDO_SIGNAL) {
         process_load_signal(p, s->undone_signal, &signal);
         signal.state = state;
+        signal.undone_ms = undone_ms;
         process_put_signal(p, s->undone_signal, &signal);
+    } else if (s->undo == PROCESS_UNDO_START) {
+        struct process_start start = process_load_start(p);
+        start.undone_ms = undone_ms;
+        process_put_start(p, &start);
     }
     s->must_undo_start = s->must_undo_start && s->undo != PROCESS_UNDO_START;
     s->undo = PROCESS_UNDO_NONE;

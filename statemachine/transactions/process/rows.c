@@ -172,6 +172,7 @@ static struct process_start decode_start(struct assent_bytes row)
     take_format(&row);
     start.version = row_take_u32(&row);
     start.at_ms = row_take_u64(&row);
+    start.undone_ms = row_take_u64(&row);
     start.context = row_take_bytes(&row);
     return start;
 }
@@ -186,6 +187,7 @@ void process_put_start(const struct process *p, const struct process_start *star
     struct row_writer w = begin_row(start->context);
     row_put_u32(&w, start->version);
     row_put_u64(&w, start->at_ms);
+    row_put_u64(&w, start->undone_ms);
     row_put_bytes(&w, start->context);
     finish_row(p, PROCESS_ROW_START, 0, &w);
 }
@@ -229,6 +231,7 @@ static void decode_signal(struct assent_bytes row, struct process_signal *signal
     signal->has_undo = row_take_u8(&row) != 0;
     signal->position = row_take_u32(&row);
     signal->at_ms = row_take_u64(&row);
+    signal->undone_ms = row_take_u64(&row);
     signal->identity = row_take_u64(&row);
     signal->name = take_name(&row, ASSENT_NAME_BYTES_MAX);
     signal->id = take_name(&row, ASSENT_NAME_BYTES_MAX);
@@ -247,6 +250,7 @@ void process_put_signal(const struct process *p, uint32_t ordinal, const struct 
     row_put_u8(&w, signal->has_undo);
     row_put_u32(&w, signal->position);
     row_put_u64(&w, signal->at_ms);
+    row_put_u64(&w, signal->undone_ms);
     row_put_u64(&w, signal->identity);
     row_put_bytes(&w, key_bytes(&signal->name));
     row_put_bytes(&w, key_bytes(&signal->id));

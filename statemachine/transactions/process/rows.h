@@ -81,7 +81,7 @@ struct process_signal {
     enum signal_state state;
     bool has_undo;
     uint32_t position; /* at which it was used; UINT32_MAX: none */
-    uint64_t at_ms;
+    uint64_t at_ms, undone_ms;
     uint64_t identity; /* the same if a restored cluster gets its id again */
     struct store_key name, id;
     struct assent_bytes value;
@@ -89,7 +89,7 @@ struct process_signal {
 
 struct process_start {
     uint32_t version;
-    uint64_t at_ms;
+    uint64_t at_ms, undone_ms /* 0: it has not been undone */;
     struct assent_bytes context;
 };
 

@@ -122,7 +122,8 @@ static void write_signal(const struct process *p, uint32_t ordinal, size_t *budg
     const uint32_t mark = store_mark_values(p->store);
     process_load_signal(p, ordinal, &signal);
     const bool was_used = signal.position != UINT32_MAX;
-    codec_map(out, 5 + was_used);
+    const bool is_undone = signal.state == SIGNAL_UNDONE;
+    codec_map(out, 5u + was_used + is_undone);
     codec_pair_text(out, "name", key_bytes(&signal.name));
     codec_pair_text(out, "id", key_bytes(&signal.id));
     write_value(out, signal.value, budget);
@@ -130,6 +131,8 @@ static void write_signal(const struct process *p, uint32_t ordinal, size_t *budg
     codec_pair_cstr(out, "state", states[signal.state]);
     if (was_used)
         codec_pair_uint(out, "position", signal.position);
+    if (is_undone)
+        codec_pair_uint(out, "undoneMs", signal.undone_ms);
     store_release_values(p->store, mark);
 }
 
@@ -220,8 +223,9 @@ int query_process(struct apply *a)
     const bool has_outcome = t->outcome != TXN_OUTCOME_NONE, has_error = t->error.size > 0;
     const bool has_reason = t->reason.size > 0 && t->status != TXN_ACTIVE;
     const bool has_result = txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED;
+    const uint64_t undone_ms = process_load_start(&p).undone_ms;
     codec_map(out, 10 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
-                       has_result + has_current(&p));
+                       has_result + has_current(&p) + (undone_ms > 0));
     codec_pair_text(out, "xid", scoped_name(p.xid, NULL));
     txn_show_incarnation(out, t);
     write_start(&p, out);
@@ -235,6 +239,8 @@ int query_process(struct apply *a)
         write_reason(t, out);
     if (has_error)
         codec_pair_text(out, "error", t->error);
+    if (undone_ms > 0)
+        codec_pair_uint(out, "undoneMs", undone_ms);
     if (has_current(&p))
         write_current(a, &p);
     codec_cstr(out, "journal");
