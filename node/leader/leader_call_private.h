@@ -11,7 +11,7 @@
 #include "node/leader/leader_call.h"
 
 #define NO_FIELD    UINT32_MAX
-#define NO_RESOURCE "no such resource is registered"
+#define NO_RESOURCE "no such resource is registered: add it with assentctl resource add"
 
 enum { FAULTS_NODE, FAULTS_RULES };
 

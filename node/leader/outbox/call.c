@@ -471,7 +471,7 @@ static int find_table(struct call *c, const struct codec_node *args, const char 
     const bool exists = sm_resource(c->node->sm, name, &resource);
     c->for_all = c->kind == OUTBOX_CALL_REMOVE && !exists;
     if (!exists && !c->for_all) {
-        *why = "no such resource is registered";
+        *why = "no such resource is registered: add it with assentctl resource add";
         return ASSENT_NOT_FOUND;
     }
     if (exists && !sm_resource_is_database(&resource)) {
