@@ -6,7 +6,7 @@ import sys
 import pytest
 import sqlalchemy
 import stacks
-from django.db import connections, transaction
+from django.db import transaction
 from opentelemetry import trace
 from servers import SOURCES
 from sqlalchemy import orm
@@ -100,7 +100,7 @@ def test_a_test_case_that_never_commits_is_refused(postgresql, assent_cluster):
     (atomic := transaction.atomic(layer.handle))._from_testcase = True
     with atomic, pytest.raises(assent.Error, match="ClusterTestCase"):
         assent.Outbox(assent_cluster.client, "shop").send(layer.handle, "kafka://events/orders")
-    connections[layer.handle].close()
+    run(layer.close())
 
 
 def test_a_compensation_and_a_message_continue_the_trace(postgresql, assent_cluster):
