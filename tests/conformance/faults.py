@@ -28,7 +28,7 @@ from processes import until  # noqa: E402
 from run import LANGUAGES, build_services  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
 from scripts import check_process, sleep, start_process  # noqa: E402
-from services import ENDS, Service, World, draw_id  # noqa: E402
+from services import ENDS, NODE_OPTIONS, Service, World, draw_id  # noqa: E402
 from situations import add_to, check, has_postgresql, list_undone  # noqa: E402
 
 OF_EACH, OF_ALL = [], []  # faults that hit one service, and those that hit all at once
@@ -272,7 +272,7 @@ def main():
     commands, failures = build_services(arguments.build, arguments.languages)
     isolate_network()
     for kind in [arguments.database] if arguments.database else SERVERS:
-        with SERVERS[kind]() as server, Cluster(arguments.build, 3) as cluster:
+        with SERVERS[kind]() as server, Cluster(arguments.build, 3, NODE_OPTIONS) as cluster:
             world = World(cluster, server, commands)
             if "python" in commands and has_postgresql(world.services[0]):
                 world.services.append(SqliteCaller(world, "sqlite", commands["python"]))

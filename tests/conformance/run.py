@@ -17,7 +17,7 @@ from databases import MySql, Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
-from services import World  # noqa: E402
+from services import NODE_OPTIONS, World  # noqa: E402
 from situations import ALONE, KILLS, PAIRED  # noqa: E402
 
 LANGUAGES = sorted(path.parent.name for path in HERE.glob("*/prepare"))
@@ -103,7 +103,7 @@ def main():
     commands, failures = build_services(arguments.build, [label for *_, labels in plans for label in labels])
     isolate_network()
     for kind, has_tls, share, labels in plans:
-        with SERVERS[kind]() as server, Cluster(arguments.build, 3, secure=has_tls) as cluster:
+        with SERVERS[kind]() as server, Cluster(arguments.build, 3, NODE_OPTIONS, secure=has_tls) as cluster:
             world = World(cluster, server, {label: commands[label] for label in labels if label in commands})
             failures += run_suite(world, [run for run in list_runs(world.services, share)
                                           if re.search(arguments.only.replace(" ", "_"), run[0].__name__)])

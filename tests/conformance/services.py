@@ -12,6 +12,8 @@ from proxy import Proxy, Request, Response, Uplink, send, split_batch
 
 KEY = "0123456789abcdef0123456789abcdef"
 ENDS = "COMMITTED", "ROLLED_BACK"
+# The proxies hold several calls until a fault.  Their timeouts would open the breaker, which keeps the others from arriving.
+NODE_OPTIONS = ["--branch-breaker-failures", "0"]
 
 
 def draw_id():
