@@ -60,7 +60,8 @@ class DatabaseLink(socketserver.BaseRequestHandler):
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", link.database_port)) as database:
             while data := (source := select.select([self.request, database], [], [])[0][0]).recv(65536):
                 # PostgreSQL names the commit in its response, even if the statement was prepared.
-                is_committing |= link.loses_commit and bool(re.search(rb"(?i)\bcommit\b", data))
+                # On MariaDB, `set autocommit = 1` commits too.
+                is_committing |= link.loses_commit and bool(re.search(rb"(?i)(?<!synchronous_)commit\b", data))
                 if source is database and is_committing:
                     link.loses_commit = False
                     return
