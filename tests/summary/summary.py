@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Print the last lines of a test run: the slowest tests, the time of each label, every skip with its reason,
-the failed tests, and the totals.
+the end of each failed test's output, the failed tests, and the totals.
 
 usage: summary.py RESULTS.xml...        files written by `ctest --output-junit`
 
@@ -19,6 +19,7 @@ from xml.etree import ElementTree
 
 ALLOWED = Path(__file__).with_name("allowed-skips.txt")
 SLOWEST_COUNT = 20
+LAST_LINE_COUNT = 40
 NO_REASON = "no reason was given"
 CASE_MARK = re.compile(r"\[ +(RUN|OK|FAILED|SKIPPED) +\] (\w+)$")
 REASON = re.compile(r"\b(SKIPPED|NOT APPLICABLE): (.+)")
@@ -77,6 +78,14 @@ def read_durations(path: str) -> Iterator[Duration]:
                        ["(none)"] if labels is None else labels.attrib["value"].split(";"))
 
 
+def read_failure_outputs(path: str) -> Iterator[str]:
+    """Yield the end of each failed test's output, where test runners name the cause."""
+    for element in ElementTree.parse(path).iter("testcase"):
+        lines = element.findtext("system-out", "").strip().splitlines()[-LAST_LINE_COUNT:]
+        if element.attrib["status"] == "fail" and lines:
+            yield "\n  ".join([f"The output of {element.attrib['name']} ends with:", *lines])
+
+
 def print_durations(durations: list[Duration]) -> None:
     by_label: defaultdict[str, float] = defaultdict(float)
     print("\nSlowest tests:")
@@ -115,10 +124,12 @@ def print_skips(title: str, skips: list[Skip]) -> None:
 def main(paths: list[str]) -> int:
     passed, failed, skips = [], [], []
     durations: list[Duration] = []
+    outputs: list[str] = []
     for path in paths:
         try:
             results = read_results(path)
             durations += read_durations(path)
+            outputs += read_failure_outputs(path)
         except (OSError, ElementTree.ParseError) as error:
             results = [], [f"{path} (no results: {error})"], []
         passed += results[0]
@@ -129,6 +140,8 @@ def main(paths: list[str]) -> int:
     refused = [skip for skip in skips if os.environ.get("CI") == "true" and not is_allowed(skip)]
     print_skips("Skipped:", [skip for skip in skips if skip not in refused])
     print_skips("Skipped, which is a failure with CI=true (tests/summary/allowed-skips.txt):", refused)
+    for output in outputs:
+        print(f"\n{output}")
     if failed:
         print("\nFailed:")
         print_wrapped(", ".join(failed), 2)

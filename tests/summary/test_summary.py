@@ -78,6 +78,11 @@ class Summary(unittest.TestCase):
         for tests in (shell_test("exit 1"), "add_test(t /nonexistent/program)"):
             self.assertEqual(summarize(tests, ""), (1, "Failed: t 0 passed, 1 failed, 0 skipped"))
 
+    def test_only_a_failed_test_shows_the_end_of_its_output(self):
+        last = " ".join(map(str, range(961, 1001)))
+        self.assertEqual(summarize(shell_test("seq 1000; exit 1") + shell_test("echo fine", name="u"), ""),
+                         (1, f"The output of t ends with: {last} Failed: t 1 passed, 1 failed, 0 skipped"))
+
     def test_a_run_without_tests_fails(self):
         self.assertEqual(summarize("", "")[0], 1)
 
