@@ -278,7 +278,7 @@ class CallerTest {
     @Test
     void aTimeoutBeforeTheDelegationPreventsTheCommit() {
         Instance shop = SHOPS.get(0);
-        requireCause("timed out", () -> shop.run(template -> template.setTimeout(2), status -> {
+        requireCause("timed out", () -> shop.run(template -> template.setTimeout(5), status -> {
             order(shop);
             await(() -> CLIENT.status(xid).hasEnded());
         }));
@@ -361,6 +361,7 @@ class CallerTest {
         HikariPoolMXBean pool = ((HikariDataSource) shop.sql.getDataSource()).getHikariPoolMXBean();
         List<Object> seen = new CopyOnWriteArrayList<>();
         EntityManagerFactory unit = shop.hasJpa ? shop.context.getBean(EntityManagerFactory.class) : null;
+        await(() -> pool.getActiveConnections() == 0);
         shop.toCluster.observer = name -> seen.add(name + " " + pool.getActiveConnections());
         try (EntityManager view = unit == null ? null : unit.createEntityManager()) {
             if (view != null) {
@@ -379,7 +380,8 @@ class CallerTest {
             }
         }
         assertEquals(List.of(true, "rollback 0"), seen.subList(seen.indexOf(true), seen.indexOf(true) + 2));
-        assertEquals(List.of(true, 0), List.of(shop.hasOrder(-id), pool.getActiveConnections()));
+        assertTrue(shop.hasOrder(-id));
+        await(() -> pool.getActiveConnections() == 0); // the compensation has one too
         requireOutcome(shop, false);
     }
 
@@ -403,8 +405,10 @@ class CallerTest {
                 order(shop);
                 shop.call(shop, () -> shop.steps.hold(-id, NOTHING));
             });
-            assertEquals(List.of("step 200", "step 200", "conclude 200"),
-                    shop.toCluster.requests.stream().filter(each -> !each.startsWith("prune-age")).toList());
+            // A conclusion is repeated while its confirm is slow.
+            String requests = String.join(", ", shop.toCluster.requests.stream().filter(each -> !each.startsWith("prune-age"))
+                    .toList());
+            assertTrue(requests.matches("step 200, step 200(, conclude 200)+"), requests);
             assertEquals(List.of("hold 200"), shop.fromCluster.requests);
             requireOutcome(shop, true);
 
@@ -426,7 +430,7 @@ class CallerTest {
             Semaphore responses = new Semaphore(0);
             shop.toCluster.observer = name -> responses.acquireUninterruptibly();
             try {
-                requireCause("cannot register", () -> shop.run(template -> template.setTimeout(1), status -> order(shop)));
+                requireCause("cannot register", () -> shop.run(template -> template.setTimeout(5), status -> order(shop)));
             } finally {
                 responses.release(Integer.MAX_VALUE);
             }

@@ -1,11 +1,13 @@
 package assent.caller;
 
+import assent.client.AssentClient;
 import assent.client.internal.global.Engine;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
-import java.net.ServerSocket;
+import java.time.Duration;
 import java.util.Objects;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -22,12 +24,14 @@ final class Instance implements AutoCloseable {
     static final String WITHOUT_JPA = "spring.autoconfigure.exclude="
             + "org.springframework.boot.autoconfigure.orm.jpa.HibernateJpaAutoConfiguration,"
             + "org.springframework.boot.hibernate.autoconfigure.HibernateJpaAutoConfiguration";
+    /** The tests have a network namespace of their own, in which neither the servers nor the kernel choose these ports. */
+    private static final AtomicInteger LAST_PORT = new AtomicInteger(31_000);
 
     final Gateway toCluster = new Gateway();
     final Gateway fromCluster = new Gateway();
     final boolean isPostgresql;
     final boolean hasJpa;
-    final String url;
+    final String url = "http://127.0.0.1:" + LAST_PORT.incrementAndGet();
     ConfigurableApplicationContext context;
     AbstractPlatformTransactionManager manager;
     JdbcTemplate sql;
@@ -36,9 +40,6 @@ final class Instance implements AutoCloseable {
     Instance(boolean isPostgresql, boolean hasJpa) throws IOException {
         this.isPostgresql = isPostgresql;
         this.hasJpa = hasJpa;
-        try (ServerSocket free = new ServerSocket(0)) {
-            this.url = "http://127.0.0.1:" + free.getLocalPort();
-        }
         reset();
     }
 
@@ -59,7 +60,11 @@ final class Instance implements AutoCloseable {
                 "create table if not exists orders (id int primary key)");
     }
 
+    /** Conclusions travel in the background, and must not appear among the requests of the next test. */
     void reset() {
+        if (context != null) {
+            context.getBean(AssentClient.class).awaitBackground(Duration.ofMinutes(2));
+        }
         toCluster.reset(NODE);
         fromCluster.reset(url);
     }

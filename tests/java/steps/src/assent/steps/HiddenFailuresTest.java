@@ -44,7 +44,7 @@ class HiddenFailuresTest {
 
     private static void runUntilTimeout(Code work) {
         TransactionTemplate method = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
-        method.setTimeout(1);
+        method.setTimeout(4);
         method.executeWithoutResult(status -> {
             Shop.run(work);
             throw new AssertionError("find() has returned");

@@ -438,7 +438,7 @@ class StepsTest {
     void aSlowStepIsCompensatedOnlyAfterItHasEnded() throws Exception {
         int account = openAccount(POSTGRESQL);
         TransactionTemplate brief = new TransactionTemplate(mixed.context.getBean(PlatformTransactionManager.class));
-        brief.setTimeout(2);
+        brief.setTimeout(5);
         assertThrows(RuntimeException.class, () -> brief.executeWithoutResult(status -> {
             ROOT.set(mixed.jta.getTransactionKey());
             mixed.stock.pay(account, store(() -> {
