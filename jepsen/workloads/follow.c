@@ -174,8 +174,10 @@ static void follow_perform(struct run *r, uint32_t worker, const struct sut_node
     }
     snprintf(xid, sizeof xid, "e%lld", (long long)json_integer_value(invoke->value));
     snprintf(path, sizeof path, "/api/v1/transaction/%s", invoke->f);
-    json_t *body = json_pack("{s:s}", "xid", xid);
+    /* A transaction whose end was lost must not time out while the followers take their last look. */
+    json_t *body = json_pack("{s:s,s:i}", "xid", xid, "timeoutMs", 0);
     http_ask(node->base, "POST", "/api/v1/transaction/begin", NULL, body, ASK_MS, false, &a);
+    json_object_del(body, "timeoutMs");
     op_ended(&a, done);
     http_close(&a);
     if (done->type == OP_OK) {
