@@ -2,12 +2,12 @@ package assent.caller;
 
 import assent.client.AssentClient;
 import assent.client.internal.global.Engine;
+import assent.steps.Service;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Objects;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -24,14 +24,12 @@ final class Instance implements AutoCloseable {
     static final String WITHOUT_JPA = "spring.autoconfigure.exclude="
             + "org.springframework.boot.autoconfigure.orm.jpa.HibernateJpaAutoConfiguration,"
             + "org.springframework.boot.hibernate.autoconfigure.HibernateJpaAutoConfiguration";
-    /** The tests have a network namespace of their own, in which neither the servers nor the kernel choose these ports. */
-    private static final AtomicInteger LAST_PORT = new AtomicInteger(31_000);
 
     final Gateway toCluster = new Gateway();
     final Gateway fromCluster = new Gateway();
     final boolean isPostgresql;
     final boolean hasJpa;
-    final String url = "http://127.0.0.1:" + LAST_PORT.incrementAndGet();
+    final String url = "http://127.0.0.1:" + Service.findFreePort();
     ConfigurableApplicationContext context;
     AbstractPlatformTransactionManager manager;
     JdbcTemplate sql;

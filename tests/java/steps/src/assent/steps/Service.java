@@ -19,7 +19,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.client.RestTemplate;
 
 /** A running {@link Shop} on one of the databases that java.py has started. That database is not registered. */
-final class Service implements AutoCloseable {
+public final class Service implements AutoCloseable {
     private static final AtomicInteger LAST_PORT = new AtomicInteger(30_000);
     static final String NODES = System.getenv("TEST_NODES");
     static final String LOGIN = "?user=assent&password=" + System.getenv("TEST_PASSWORD");
@@ -55,7 +55,7 @@ final class Service implements AutoCloseable {
     }
 
     /** The tests have a network namespace of their own, in which neither the servers nor the kernel choose these ports. */
-    static int findFreePort() {
+    public static int findFreePort() {
         return LAST_PORT.incrementAndGet();
     }
 
