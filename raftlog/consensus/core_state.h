@@ -53,6 +53,7 @@ struct core_peer {
     uint64_t offered_index, offered_ms; /* newest InstallSnapshot that left */
     uint64_t wants;       /* an append to it lacked the payloads from this entry on; 0: none did */
     uint64_t told_commit; /* highest commit index that our messages of this term allow it to apply */
+    uint64_t read_index;  /* its reads wait to learn that this is committed; 0: none does */
     bool awaits_commits;  /* as its newest result said */
     struct inflight inflight;
 };
@@ -169,8 +170,6 @@ void core_apply(struct core *c);
 void core_send(struct core *c, uint64_t to, const char *address, const struct message *m);
 /* Send the entries that a message of the library's names. */
 void core_send_append(struct core *c, const struct raft_message *m);
-/* Tell a follower our commit index now instead of with the next heartbeat. */
-void core_send_commit(struct core *c, uint64_t to);
 const struct raft_server *core_server(const struct core *c, uint64_t id);
 /* Put the appends that were held back into the disk's queue. */
 void core_release_held(struct core *c);

@@ -176,7 +176,7 @@ void core_send_append(struct core *c, const struct raft_message *m)
     } while (sent < n);
 }
 
-void core_send_commit(struct core *c, uint64_t to)
+static void core_send_commit(struct core *c, uint64_t to)
 {
     const struct raft_server *s = core_server(c, to);
     raft_index match = 0;
@@ -196,15 +196,18 @@ void core_send_commit(struct core *c, uint64_t to)
     core_send(c, to, s->address, &out);
 }
 
-/* Without this, a follower would apply the newest entry one heartbeat late.  Only followers with waiters get
- * these messages, because they cost about as much as the entry's own. */
+/* Without this, a follower would apply the newest entry one heartbeat late.  Only followers with waiters or
+ * reads get these messages, because they cost about as much as the entry's own.  A message covers only what
+ * its follower has acknowledged, which may be less than a read needs when the leader confirms it. */
 static void announce_commits(struct core *c)
 {
     for (struct core_peer *peer = c->peers; peer < c->peers + c->peers_n; peer++) {
-        const uint64_t commit =
-            peer->awaits_commits ? MIN(raft_commit_index(&c->raft), core_match_index(c, peer->id)) : 0;
-        if (commit > peer->told_commit) {
-            peer->told_commit = commit;
+        const uint64_t commit = MIN(raft_commit_index(&c->raft), core_match_index(c, peer->id));
+        const bool ends_read = peer->read_index != 0 && commit >= peer->read_index;
+        if (ends_read)
+            peer->read_index = 0;
+        if (ends_read || (peer->awaits_commits && commit > peer->told_commit)) {
+            peer->told_commit = MAX(peer->told_commit, commit);
             core_send_commit(c, peer->id);
         }
     }

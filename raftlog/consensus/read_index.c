@@ -194,10 +194,11 @@ static void land(struct core *c, struct read_group *g, uint64_t index, uint64_t 
         m.read_index.term = term;
         m.read_index.index = index;
         m.read_index.ok = true;
-        if (s != NULL) {
+        if (s != NULL)
             core_send(c, read.asker, s->address, &m);
-            core_send_commit(c, read.asker); /* or it would wait for the next heartbeat to apply */
-        }
+        struct core_peer *peer = core_peer(c, read.asker);
+        if (peer != NULL)
+            peer->read_index = index;
     }
     g->n = own;
     g->index = index;

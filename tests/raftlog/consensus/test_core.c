@@ -128,6 +128,25 @@ static void reads_on_leader_and_follower_end_at_a_committed_index(void **state)
     cluster_close(c);
 }
 
+static void a_read_on_the_slowest_follower_does_not_wait_for_a_heartbeat(void **state)
+{
+    (void)state;
+    struct cluster *c = started(3, 3, 0);
+    const uint32_t leader = cluster_leader(c), slow = leader % 3 + 1;
+    for (uint32_t reads = 1; reads <= 10; reads++) {
+        cluster_freeze_disk(c, slow, true);
+        assert_int_equal(cluster_submit(c, leader, 1), 0);
+        cluster_run(c, 10); /* the other two commit it */
+        assert_int_equal(cluster_read(c, slow), 0);
+        cluster_run(c, 10); /* the leader confirms the read */
+        assert_int_equal(cluster_reads_done(c), reads - 1);
+        cluster_freeze_disk(c, slow, false);
+        assert_true(cluster_run_until(c, reads_done, &reads, 10));
+    }
+    assert_sound(c);
+    cluster_close(c);
+}
+
 static void a_clean_stop_keeps_the_application_a_crash_does_not(void **state)
 {
     (void)state;
@@ -501,6 +520,7 @@ int main(void)
         cmocka_unit_test(sole_voter_leads_in_a_new_term_after_each_start),
         cmocka_unit_test(a_sole_voter_deposed_by_a_higher_term_leads_in_a_newer_one),
         cmocka_unit_test(reads_on_leader_and_follower_end_at_a_committed_index),
+        cmocka_unit_test(a_read_on_the_slowest_follower_does_not_wait_for_a_heartbeat),
         cmocka_unit_test(a_clean_stop_keeps_the_application_a_crash_does_not),
         cmocka_unit_test(a_node_far_behind_gets_a_snapshot),
         cmocka_unit_test(a_follower_far_behind_gets_entries_that_left_the_memory),
