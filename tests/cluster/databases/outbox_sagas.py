@@ -201,12 +201,12 @@ def check_waiting_sagas(w):
     if not w.is_postgresql:
         return
     plan = json.dumps({"steps": [{"branch": "paid", "acknowledgeMs": 3600000}]})
-    w.run(f"insert into assent_outbox (xid, url, payload) select 'w' || i, 'saga:', '{plan}' from generate_series(1, 3100) i;")
-    w.await_states(submitted=3100)
-    numbers = itertools.cycle(range(2000, 1000, -1))
+    w.run(f"insert into assent_outbox (xid, url, payload) select 'w' || i, 'saga:', '{plan}' from generate_series(1, 4600) i;")
+    w.await_states(submitted=4600)
+    numbers = itertools.cycle(range(3000, 1500, -1))
     w.run(w.insert("/behind", 1, "k", xid="behind"))
     until(is_deleted, "the delivered row is deleted")
-    assert w.read_status("w1001") == "RUNNING", "it was deleted only when no more sagas ended"
+    assert w.read_status("w1501") == "RUNNING", "it was deleted only when no more sagas ended"
     end_sagas(w)
 
 

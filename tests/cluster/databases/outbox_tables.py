@@ -464,7 +464,7 @@ def check_long_sweep(w: World) -> None:
     w.cluster.nodes[0].stop()
     owner = w.database.execute("select owner from assent_outboxes where namespace = ''")
     w.database.execute("insert into assent_outbox (url, state, owner) values " +
-                       ", ".join([f"('topic://none', 'submitted', '{owner}')"] * 1100))
+                       ", ".join([f"('topic://none', 'submitted', '{owner}')"] * 1600))
     w.cluster.start()
     w.await_states()
 
