@@ -303,6 +303,7 @@ static void measure_state(const struct bench_options *o)
     add_row("per saga: leader CPU", (last->leader_us - first->leader_us) / sagas, "us");
     add_row("  follower CPU", (last->follower_us - first->follower_us) / sagas, "us");
     add_row("per stored saga: files of the state", last->state_file_bytes / last->stored, "bytes");
+    add_row("  its rows before compression", run.state_bytes, "bytes");
     add_row("memory without mapped files, peak", FIND_PEAK(&run, anonymous_bytes, 0, INFINITY) / 1e6, "MB");
     steady_run_free(&run);
 }

@@ -29,7 +29,8 @@ DTM_PORT, REDIS_PORT = 36789, 6379  # in a network namespace of their own
 # Each part's commands.  {bench} is assent-bench, and {self} is this program.
 PARTS = {
     "sustained": ["{bench} steady --part history --payload 512 --rate 3600 --duration 600 --transactions 2000000"],
-    "archive": ["{bench} steady --part load,cpu --payload 512 --duration 300"],
+    "archive": ["{bench} steady --part load,cpu --payload 512 --duration 300",
+                "{bench} steady --part state --payload 512 --duration 40"],
     "requests": ["{self} --compare requests", "{bench} idle --duration 2"],
     "operations": ["tests/bench/operations.py {build}", "tests/bench/wakeups.py {build}", "tests/bench/stalls.py {build}"],
     "peers": ["{self} --compare peers"],
