@@ -7,8 +7,8 @@
 #include "node/leader/resources/resource_call.h"
 
 #define RELAY_BATCH_ROWS 500u
-/* Of each state.  A round adds a batch behind the last row, and the pass under way cannot delete it.  With two
- * batches or fewer on a page, each pass would leave more rows than it found. */
+/* Of each state.  A round adds a batch behind the last row, and the pass under way cannot delete it.  With
+ * two batches or fewer on a page, each pass would leave more rows than it found. */
 #define RELAY_SWEEP_ROWS (3 * RELAY_BATCH_ROWS)
 /* A row above this is parked unread.  Two of them in base64 must fit ROWS_BYTES_MAX. */
 #define RELAY_BATCH_BYTES (ASSENT_PAYLOAD_BYTES_MAX + 256u * 1024)
