@@ -17,7 +17,7 @@ mkdir -p "$out"
 # bug, workload, faults, seconds of a run, tries; then options of the judge
 exhibits() {
     cat <<'TABLE'
-nothing                 decide       kill              20  1 quick --loopback
+nothing                 decide       kill              35  1 quick --loopback
 nothing                 tso          power,clock       30  1 full
 nothing                 saga-order   calm              20  1 quick --loopback
 compensation-forward    saga-order   calm              15  2 quick --loopback

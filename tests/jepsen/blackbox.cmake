@@ -1,7 +1,8 @@
 # The outside judge against real nodes, briefly; `make jepsen` runs it at length.
 set(judge $<TARGET_FILE:assent-jepsen> --assentd $<TARGET_FILE:assentd>
     --out ${CMAKE_BINARY_DIR}/jepsen-runs --seconds 20 --fault-ms 2500)
-add_test(NAME jepsen_decide_kill COMMAND ${judge} --workload decide --faults kill --rate 60 --loopback)
+add_test(NAME jepsen_decide_kill COMMAND ${judge} --workload decide --faults kill --rate 60 --loopback
+    --seconds 35)
 set(with_namespaces ${CMAKE_SOURCE_DIR}/tests/lib/needs_namespaces.sh)
 add_test(NAME jepsen_tso_partition_pause COMMAND ${with_namespaces} ${judge} --workload tso --faults partition,pause)
 add_test(NAME jepsen_self_check_refuses COMMAND ${with_namespaces} ${judge} --workload tso --faults partition --nodes 1)
