@@ -68,13 +68,15 @@ add_test(NAME sim_burns_in_a_change COMMAND assent-sim --seed 3888415798)
 # The museum by halves, so that they run side by side.
 add_test(NAME sim_museum COMMAND assent-museum --half 1)
 add_test(NAME sim_museum_more COMMAND assent-museum --half 2)
-set_tests_properties(sim_seeds sim_refusals sim_repeats sim_burns_in_a_change sim_museum sim_museum_more
-    PROPERTIES TIMEOUT 300 LABELS sim)
+set_tests_properties(sim_seeds sim_refusals sim_repeats sim_burns_in_a_change PROPERTIES TIMEOUT 300 LABELS sim)
+# Any change of the nodes' messages moves the seed that shows a bug, so the time must cover all permitted seeds.
+set_tests_properties(sim_museum sim_museum_more PROPERTIES TIMEOUT 1200 LABELS sim)
 
 # The generator reaches what it must: marks that are due within so many seeds (marks.c).
 add_test(NAME sim_marks COMMAND assent-sim --seeds 100 --marks)
 set_tests_properties(sim_marks PROPERTIES TIMEOUT 300 LABELS sim)
-assent_test_cost(40 sim_seeds sim_museum sim_marks)
+assent_test_cost(40 sim_seeds sim_museum_more sim_marks)
+assent_test_cost(120 sim_museum)
 
 # A run that finds something shrinks: a guard that is missing, and a planted bug.
 set(shrink ${CMAKE_CURRENT_SOURCE_DIR}/shrink.sh $<TARGET_FILE:assent-sim-planted>)
