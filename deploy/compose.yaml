@@ -8,7 +8,7 @@
 name: assent
 
 x-node: &node
-  image: &image assent:0.7.0
+  image: &image assent:0.8.0
   pull_policy: never
   read_only: true
   restart: unless-stopped

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>assent</groupId>
   <artifactId>assent-parent</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <packaging>pom</packaging>
   <description>Java libraries of the assent transaction coordinator</description>
   <licenses>

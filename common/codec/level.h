@@ -135,8 +135,8 @@ enum {
     LEVEL_SENDER_KEYS = 30,          /* a message or a saga may have a key that signs its calls */
     LEVEL_PROCESSES = 30,            /* a workflow may be a process, with a journal and signals */
     LEVEL_PREVIEWED_ACTIONS = 30,    /* an operator's action may name the state that its preview showed */
-    LEVEL_PREVIOUS_RELEASE = 29,     /* the newest level of the previous release */
-    LEVEL_NEWEST = 30
+    LEVEL_PREVIOUS_RELEASE = 30,     /* the newest level of the previous release */
+    LEVEL_NEWEST = 31
 };
 /* clang-format on */
 

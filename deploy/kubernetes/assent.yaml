@@ -117,7 +117,7 @@ spec:
                   app.kubernetes.io/instance: assent
       containers:
         - name: assentd
-          image: assent:0.7.0
+          image: assent:0.8.0
           imagePullPolicy: IfNotPresent
           # A ConfigMap may add options for one pod, such as --join: docs/how-to/kubernetes.md.
           command:

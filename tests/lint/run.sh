@@ -9,7 +9,7 @@
 #   quick       without clang-tidy and cppcheck, which take minutes
 #   tidy        only those two.  It builds nothing, so it can run beside a build; the target `generated` must be built
 set -euo pipefail
-previous_release=bb0c6e7
+previous_release=1c3d7f3
 new=
 [ "${1:-}" != --new ] || { new=yes; shift; }
 [ $# -gt 0 ] || { sed -n '6,10s/^# //p' "$0" >&2; exit 2; }

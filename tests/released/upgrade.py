@@ -20,7 +20,7 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 from nodes import Cluster  # noqa: E402
 from processes import PATIENCE_S, free_ports, is_listening, until  # noqa: E402
 
-RELEASE, LEVEL = "bb0c6e7a", 29
+RELEASE, LEVEL = "1c3d7f3e", 30
 PARTICIPANT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "1e1f2d0", "participant")
 
 

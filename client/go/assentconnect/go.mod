@@ -3,7 +3,7 @@ module assent/assentconnect
 go 1.27
 
 require (
-	assent v0.7.0
+	assent v0.8.0
 	connectrpc.com/connect/v2 v2.2.0
 )
 

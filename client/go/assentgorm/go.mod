@@ -3,7 +3,7 @@ module assent/assentgorm
 go 1.27
 
 require (
-	assent v0.7.0
+	assent v0.8.0
 	gorm.io/gorm v1.31.2
 )
 

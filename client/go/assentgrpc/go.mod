@@ -3,7 +3,7 @@ module assent/assentgrpc
 go 1.27
 
 require (
-	assent v0.7.0
+	assent v0.8.0
 	google.golang.org/grpc v1.86.0
 )
 

@@ -3,7 +3,7 @@ module assent/assentotel
 go 1.27
 
 require (
-	assent v0.7.0
+	assent v0.8.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/trace v1.48.0
 )

@@ -3,7 +3,7 @@ module assent/assentsqlx
 go 1.27
 
 require (
-	assent v0.7.0
+	assent v0.8.0
 	github.com/jmoiron/sqlx v1.4.0
 )
 

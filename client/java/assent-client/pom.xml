@@ -4,7 +4,7 @@
   <parent>
     <groupId>assent</groupId>
     <artifactId>assent-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>assent-client</artifactId>
   <description>Sagas, TCC, messages, locks, clocks and the participants' guard</description>

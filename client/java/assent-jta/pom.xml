@@ -4,7 +4,7 @@
   <parent>
     <groupId>assent</groupId>
     <artifactId>assent-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>assent-jta</artifactId>
   <description>A Jakarta Transactions manager without a local log</description>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>assent</groupId>
     <artifactId>assent-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>assent-junit</artifactId>
   <description>A development node for the tests of JUnit and Spring Boot</description>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>assent</groupId>
     <artifactId>assent-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>assent-spring-boot-starter</artifactId>
   <description>All modules for Spring Boot, with the JTA manager and its pools for applications that configure XA</description>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>assent</groupId>
     <artifactId>assent-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <!-- A module of its own, because no application can start with the class path that compiles it. -->
   <artifactId>assent-spring-boot-web</artifactId>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>assent</groupId>
     <artifactId>assent-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>assent-spring-boot</artifactId>
   <description>Steps, the outbox and propagation on the application's own transaction managers</description>

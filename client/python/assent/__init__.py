@@ -17,7 +17,7 @@ from ._steps.steps import Steps, get_step_id
 from ._transactions.client import AsyncClient, Branch, Client, Step, VectorStamp
 from ._transactions.transaction import AsyncTransaction, Transaction
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 if hasattr(_sys.modules.get("alembic.autogenerate"), "comparators"):  # it has none while it loads its plugins
     _importlib.import_module(".alembic", __name__)

@@ -3,12 +3,12 @@ module conformance
 go 1.27
 
 require (
-	assent v0.7.0
-	assent/assentconnect v0.7.0
-	assent/assentgorm v0.7.0
-	assent/assentgrpc v0.7.0
-	assent/assentotel v0.7.0
-	assent/assentsqlx v0.7.0
+	assent v0.8.0
+	assent/assentconnect v0.8.0
+	assent/assentgorm v0.8.0
+	assent/assentgrpc v0.8.0
+	assent/assentotel v0.8.0
+	assent/assentsqlx v0.8.0
 	connectrpc.com/connect/v2 v2.2.0
 	github.com/gin-gonic/gin v1.13.0
 	github.com/go-sql-driver/mysql v1.11.0

@@ -16,7 +16,7 @@ from nodes import Cluster  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
 from services import World  # noqa: E402
 
-COMMIT, VERSION = "bb0c6e7a", "0.6.0"
+COMMIT, VERSION = "1c3d7f3e", "0.7.0"
 
 
 def install_old_library(cache: Path, folder: Path) -> list[str]:

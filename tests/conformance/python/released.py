@@ -15,7 +15,7 @@ from nodes import Cluster  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
 from services import World  # noqa: E402
 
-COMMIT = "bb0c6e7a"
+COMMIT = "1c3d7f3e"
 
 
 def extract_library(folder):

@@ -19,7 +19,7 @@
     </dependencies>
   </dependencyManagement>
   <dependencies>
-    <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.7.0</version></dependency>
+    <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.8.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-security</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>

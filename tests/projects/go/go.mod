@@ -3,7 +3,7 @@ module shop
 go 1.27
 
 require (
-	assent v0.7.0
+	assent v0.8.0
 	github.com/jackc/pgx/v5 v5.14.1
 )
 

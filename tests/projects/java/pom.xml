@@ -12,7 +12,7 @@
   <version>1</version>
   <properties>
     <java.version>25</java.version>
-    <assent.version>0.7.0</assent.version>
+    <assent.version>0.8.0</assent.version>
   </properties>
   <dependencies>
     <dependency>
