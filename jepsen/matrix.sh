@@ -67,7 +67,7 @@ workloads=() lists=()
 all=$("$judge" --list | grep -v '^money') # money.py runs those
 if [ -z "${WORKLOADS:-}" ] &&
     { ! compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || [ ! -x /usr/sbin/mariadbd ]; }; then
-    all=$(grep -vxE 'xa|xfer|at|orphan-db|archive|outbox' <<<"$all")
+    all=$(grep -vxE 'xa|xfer|at|orphan-db|archive' <<<"$all")
     echo "the workloads with databases are left out: they need the packages postgresql and mariadb-server-core" >&2
 fi
 if [ -z "${WORKLOADS:-}" ] && [ -n "${SECURE:-}" ]; then

@@ -223,7 +223,7 @@ def build_commands(options: argparse.Namespace) -> dict[str, list[str]]:
     commands = {}
     if "spring" in options.frameworks:
         import java
-        path = options.class_path or java.compile_for_script(options.build)
+        path = options.class_path or java.compile_for_script()
         commands["spring"] = ["java", *java.QUICK_START, "-Xmx256m", "-cp", path, "assent.senders.OrderSender"]
     for framework in set(options.frameworks) - {"spring"}:
         subprocess.run([SOURCES / "tests/python/environment.sh", options.build], check=True)

@@ -11,7 +11,7 @@ target_link_libraries(assent-jepsen PRIVATE jepsen_workloads)
 # Real databases, where their client libraries are.
 if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
     target_sources(jepsen_workloads PRIVATE database.c database_server.c database_pq.c database_mariadb.c banks.c
-        xfer.c orphan_db.c archive.c outbox.c money/check.c money/ledger.c money/modes.c money/money.c money/operator.c
+        xfer.c orphan_db.c archive.c money/check.c money/ledger.c money/modes.c money/money.c money/operator.c
         money/careless.c money/seata_xa.c money/service.c)
     target_include_directories(jepsen_workloads PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib)
     target_compile_definitions(jepsen_workloads PUBLIC JEPSEN_DATABASES)

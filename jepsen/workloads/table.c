@@ -10,7 +10,7 @@ extern const struct workload workload_lamport, workload_tso, workload_sequence, 
 
 #ifdef JEPSEN_DATABASES
 extern const struct workload workload_xa, workload_xfer, workload_at, workload_orphan_db, workload_archive,
-    workload_outbox, workload_money_plain, workload_money_pooler, workload_money_failover,
+    workload_money_plain, workload_money_pooler, workload_money_failover,
     workload_money_lagging, workload_money_switchover, workload_money_tenants, workload_money_reuse,
     workload_money_instances, workload_money_cutoff, workload_money_settings, workload_money_migration,
     workload_money_procedures, workload_money_careless;
@@ -52,7 +52,6 @@ const struct workload *const workloads[] = {
     &workload_at,
     &workload_orphan_db,
     &workload_archive,
-    &workload_outbox,
     &workload_money_plain,
     &workload_money_pooler,
     &workload_money_failover,

@@ -134,7 +134,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=["rates", "latency", "outage", "backlog"], help="make these measurements")
     parser.add_argument("--class-path", help="of the compiled Java tests, in place of Maven's")
     options = parser.parse_args()
-    path = options.class_path or java.compile_for_script(options.build)
+    path = options.class_path or java.compile_for_script()
     isolate_network()
     with Postgres(["fsync=on", "max_wal_size=4GB"]) as database, Cluster(options.build, options.nodes) as cluster:
         set_up(database, cluster)

@@ -90,11 +90,9 @@ def compile_tests(cache, folder, boot=BOOT, project=HERE):
         return ":".join(shutil.copy(entry, jars) if "/repository/assent/" in entry else entry for entry in entries)
 
 
-def compile_for_script(build):
+def compile_for_script():
     """Returns the class path of the tests for another script.  Its copies of our jars last until that script ends."""
-    cache = Path(build, "java")
-    cache.mkdir(exist_ok=True)
-    os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} -Dmaven.repo.local={cache}/repository"
+    use_repository(cache := SOURCES / "build/java")
     folder = tempfile.mkdtemp()
     atexit.register(shutil.rmtree, folder)
     return compile_tests(cache, Path(folder))

@@ -36,12 +36,10 @@ add_test(NAME jepsen_damage COMMAND ${PYTHON3} -B ${CMAKE_SOURCE_DIR}/jepsen/dam
     --damages 8 --layouts checkpoint small small-three --jobs 3 --verbose --out ${CMAKE_BINARY_DIR}/jepsen-runs)
 set_tests_properties(jepsen_damage PROPERTIES LABELS jepsen TIMEOUT 600 PROCESSORS 2)
 
-# Senders, nodes, databases and a real broker are killed.
-if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
-    foreach(broker kafka rabbitmq)
-        add_test(NAME jepsen_outbox_${broker} COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/jepsen/outbox.py ${CMAKE_BINARY_DIR}
-            ${broker} --out ${CMAKE_BINARY_DIR}/jepsen-runs --seconds 35 --fault-ms 2500 --rate 30)
-        set_tests_properties(jepsen_outbox_${broker} PROPERTIES LABELS "jepsen;integration" TIMEOUT 900 PROCESSORS 2
-            SKIP_RETURN_CODE 77)
-    endforeach()
-endif()
+# A part of `make faults PART=outbox`: each broker and each database under every fault, and each framework once.
+set(senders ${PYTHON3} ${CMAKE_SOURCE_DIR}/jepsen/senders/run.py ${CMAKE_BINARY_DIR} --pause-ms 300)
+add_test(NAME outbox_faults_kafka COMMAND ${senders} --broker kafka --database postgresql --frameworks sqlalchemy django)
+add_test(NAME outbox_faults_rabbitmq COMMAND ${senders} --broker rabbitmq --database mariadb --frameworks spring)
+set_tests_properties(outbox_faults_kafka outbox_faults_rabbitmq PROPERTIES LABELS "jepsen;integration" TIMEOUT 900 COST 150
+    SKIP_RETURN_CODE 77)
+set_property(TEST outbox_faults_rabbitmq APPEND PROPERTY FIXTURES_REQUIRED java)

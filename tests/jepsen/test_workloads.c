@@ -12,7 +12,7 @@
 extern const struct workload workload_bank, workload_tcc, workload_saga_order, workload_message,
     workload_register, workload_registered, workload_idempotency, workload_vector, workload_freeze,
     workload_events, workload_append, workload_sessions, workload_tso, workload_sequence, workload_lamport,
-    workload_archive, workload_outbox;
+    workload_archive;
 
 #define MONEY(a, b, reserved)                                                                                \
     ",\"initial\":9,\"lowest\":0,\"reserved\":[" reserved ",0,0,0,0,0,0,0],\"balances\":[" a "," b           \
@@ -30,23 +30,8 @@ extern const struct workload workload_bank, workload_tcc, workload_saga_order, w
 #define GOOD_ROW   "[\"t\",\"COMMITTED\",1]"
 #define GOOD_SHOWN "[\"COMMITTED\",1,true]"
 
-/* Two messages of one key, of which "t" is COMMITTED. */
-#define OUTBOX(status, markers, arrivals)                                                                    \
-    "0 invoke send @\"u\" [0,3,\"slow\"]; 0 ok send @\"u\" \"" status                                        \
-    "\";" TXN("send", "[0,3,\"slow\"]", "COMMITTED")                                                         \
-        EFFECTS("", ",\"mariadb\":{},\"postgresql\":{" markers "},\"arrivals\":" arrivals)
-#define BOTH_MARKERS "\"t\":101,\"u\":102"
-
 static const struct workload_row rows[] = {
 #ifdef JEPSEN_DATABASES
-    {&workload_outbox, VALID, "", OUTBOX("COMMITTED", BOTH_MARKERS, "[\"t\",\"u\",\"t\"]")},
-    {&workload_outbox, VALID, "", OUTBOX("ROLLED_BACK", "\"t\":101", "[\"t\"]")},
-    {&workload_outbox, INVALID, "committed later", OUTBOX("COMMITTED", BOTH_MARKERS, "[\"u\",\"t\",\"u\"]")},
-    {&workload_outbox, INVALID, "has not arrived", OUTBOX("COMMITTED", BOTH_MARKERS, "[\"t\"]")},
-    {&workload_outbox, INVALID, "did not commit", OUTBOX("ROLLED_BACK", "\"t\":101", "[\"t\",\"u\"]")},
-    {&workload_outbox, INVALID, "contradicts", OUTBOX("ROLLED_BACK", BOTH_MARKERS, "[\"t\",\"u\"]")},
-    {&workload_outbox, INVALID, "nobody sent", OUTBOX("ROLLED_BACK", "\"t\":101", "[\"t\",\"v\"]")},
-    {&workload_outbox, UNKNOWN, "could not be read", OUTBOX("COMMITTED", BOTH_MARKERS, "null")},
     {&workload_archive, VALID, "", ARCHIVED(GOOD_ROW, GOOD_SHOWN)},
     {&workload_archive, INVALID, "missing from the archive", ARCHIVED("", GOOD_SHOWN)},
     {&workload_archive, INVALID, "twice", ARCHIVED(GOOD_ROW "," GOOD_ROW, GOOD_SHOWN)},

@@ -26,12 +26,6 @@ add_test(NAME python_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/
 set_tests_properties(python_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
     FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0")
 
-# A short run of `make faults PART=outbox`.
-add_test(NAME outbox_faults COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/jepsen/senders/run.py ${CMAKE_BINARY_DIR} --broker http
-    --frameworks sqlalchemy django --faults database pause outage restore --pause-ms 300)
-set_tests_properties(outbox_faults PROPERTIES TIMEOUT 900 COST 40 LABELS "python;integration" FIXTURES_REQUIRED python
-    SKIP_RETURN_CODE 77)
-
 add_test(NAME outbox_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/outbox.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR})
 set_tests_properties(outbox_tutorial PROPERTIES TIMEOUT 900 LABELS "python;docs;integration" FIXTURES_REQUIRED python
