@@ -136,6 +136,11 @@ enum {
     LEVEL_PROCESSES = 30,            /* a workflow may be a process, with a journal and signals */
     LEVEL_PREVIEWED_ACTIONS = 30,    /* an operator's action may name the state that its preview showed */
     LEVEL_PREVIOUS_RELEASE = 30,     /* the newest level of the previous release */
+    LEVEL_CARRIED_CLAIMS = 31,       /* a registration takes the ids of the requests that have led to it */
+    LEVEL_CHECKED_COMMITS = 31,      /* a caller's commit is flagged if it contradicts what is stored */
+    LEVEL_EXACT_REPETITIONS = 31,    /* a repetition has the same source or content, and no rollback */
+    LEVEL_ROW_INCARNATIONS = 31,     /* a saga or process that a row starts has an incarnation */
+    LEVEL_PARKED_UNDOS = 31,         /* a compensation's message that is parked flags its transaction */
     LEVEL_NEWEST = 31
 };
 /* clang-format on */

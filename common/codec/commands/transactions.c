@@ -126,6 +126,7 @@ static const struct field txn_step_fields[] = {
     [TXN_STEP_QUERY_SIGNING_KEY] = TEXT(
         "querySigningKey", FIELD_BODY | FIELD_SECRET | SINCE(LEVEL_ANNOUNCED_QUERIES), STEP_KEY_BYTES_MAX),
     [TXN_STEP_QUERY_PAYLOAD] = BODY("queryPayload", SINCE(LEVEL_ANNOUNCED_QUERIES)),
+    [TXN_STEP_CLAIMS] = TEXT("claims", SINCE(LEVEL_CARRIED_CLAIMS), STEP_CLAIMS_BYTES_MAX),
     END,
 };
 static const struct field txn_delegate_fields[] = {

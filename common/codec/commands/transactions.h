@@ -148,7 +148,8 @@ enum {
     TXN_STEP_CALLER_BRANCH,
     TXN_STEP_QUERY_URL,
     TXN_STEP_QUERY_SIGNING_KEY,
-    TXN_STEP_QUERY_PAYLOAD
+    TXN_STEP_QUERY_PAYLOAD,
+    TXN_STEP_CLAIMS /* statemachine/transactions/claims.h */
 };
 enum {
     TXN_DELEGATE_XID,
@@ -218,6 +219,7 @@ enum txn_option {
 /* W3C tracestate, which goes wherever the traceparent goes.  Of every command that begins a transaction the
  * field after its options, and of TXN_BEGIN the one after `execute`. */
 #define TRACESTATE_AT(options) ((options) + OPTION_NR + ((options) == TXN_BEGIN_OPTIONS))
+#define STEP_CLAIMS_BYTES_MAX  2048
 #define TRACESTATE_BYTES_MAX   512 /* what everybody passes on at least (W3C Trace Context, 3.3.1.5) */
 /* As TXN_BEGIN up to the custom data; both message commands. */
 enum { MESSAGE_STEPS = TXN_BEGIN_BRANCHES, MESSAGE_CONCURRENT, MESSAGE_QUERY_URL, MESSAGE_DELAY_MS };

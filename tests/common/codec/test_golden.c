@@ -121,6 +121,7 @@ static const struct {
      "'owner':'o','traceparent':'p','tracestate':'s','application':'a'}"},
     {COMMAND_TXN_STEP,
      "{'xid':'x','branch':'b','callerBranch':'c','queryUrl':'q','querySigningKey':'k','queryPayload':[1]}"},
+    {COMMAND_TXN_STEP, "{'xid':'x','branch':'b','claims':'c'}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x'}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'headers':{'k':'v'},'callTimeoutMs':7,'retryBaseMs':10}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','finishMs':500}"},
