@@ -1,4 +1,4 @@
-/* Schemas of OpenAPI from the tables of fields (codec/commands/) and answers (routes.c). */
+/* Schemas of OpenAPI from the tables of fields (codec/commands/) and answers (route_shapes.h). */
 #include "node/api/http/openapi_schema.h"
 
 #include "common/codec/values.h"
