@@ -257,6 +257,7 @@ add_library(assent_node STATIC
     leader/call_audit.c
     leader/call_response.c
     leader/database_call.c
+    leader/development/failures.c
     leader/development/idle.c
     leader/development/jobs.c
     leader/development/messages.c

@@ -79,10 +79,12 @@ static const struct field rules_fields[] = {
     [FAULTS_NODE] = NODE,
     [FAULTS_RULES] = {"rules", FIELD_LIST, FIELD_REQUIRED | FIELD_NAME, SIMULATE_RULES_MAX},
     {0}};
-static const struct field idle_fields[] = {{"timeoutMs", FIELD_UINT, 0, DEVELOPMENT_TIMEOUT_MS_MAX}, {0}};
+static const struct field idle_fields[] = {
+    {"timeoutMs", FIELD_UINT, 0, DEVELOPMENT_TIMEOUT_MS_MAX}, {"allowFailures", FIELD_BOOL}, {0}};
 static const struct field skip_fields[] = {
     {"ms", FIELD_UINT, FIELD_REQUIRED, DEVELOPMENT_SKIP_MS_MAX},
     {"timeoutMs", FIELD_UINT, 0, DEVELOPMENT_TIMEOUT_MS_MAX},
+    {"allowFailures", FIELD_BOOL},
     {0}};
 
 #define FOR(role)     {ROLE_##role, REACH_NAMESPACE}

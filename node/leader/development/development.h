@@ -3,6 +3,7 @@
  *
  *     jobs.c      runs one request at a time, before each poll of the loop
  *     idle.c      waits until nothing is due or in flight, and skips from deadline to deadline
+ *     failures.c  finds the calls that keep failing
  *     reset.c     empties the outbox tables and the state
  *     messages.c  the list of sent messages
  *

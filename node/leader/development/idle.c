@@ -19,7 +19,9 @@
 /* A library queues the conclusion of a transaction for 20 ms, after the application has gone on.  But the
  * test may also keep that transaction open. */
 static constexpr uint64_t CONCLUSION_MS = 250;
-static constexpr size_t TARGET_BYTES_MAX = 160;
+/* A call keeps failing if so many repetitions fail too, or if they do not come within so much time. */
+static constexpr uint32_t REPETITIONS_MAX = 4;
+static constexpr uint64_t REPEATED_US_MAX = 60'000'000;
 /* Tokens follow the elapsed time, and JSON readers keep no larger number. */
 static constexpr int64_t ELAPSED_US_MAX = INT64_C(1) << 53;
 
@@ -126,10 +128,30 @@ static int skip_to_deadline(struct development *dev, struct job *job)
     return propose_tick(dev); /* it records the time, and wakes the executor */
 }
 
+/* Refuse to go on if a call keeps failing.  Otherwise extend a job that would end until the next attempt. */
+static int check_failures(struct node *node, struct job *job)
+{
+    struct idle *idle = &job->idle;
+    const struct failure failure = failures_find_worst(node, job->why, sizeof job->why);
+    if (idle->least_failures == 0 || failure.count < idle->least_failures)
+        idle->least_failures = failure.count;
+    if (failure.count == 0)
+        return ASSENT_OK;
+    if (failure.count - idle->least_failures >= REPETITIONS_MAX)
+        return ASSENT_CONFLICT;
+    if (job->left_us == 0) {
+        job->left_us = (uint64_t)MAX(failure.due_us - node_elapsed_us(node), 1);
+        idle->repeated_us += job->left_us;
+    }
+    return idle->repeated_us <= REPEATED_US_MAX ? ASSENT_OK : ASSENT_CONFLICT;
+}
+
 int idle_continue(struct development *dev, struct job *job)
 {
-    if (is_idle(dev, job))
-        return job->left_us == 0 ? ASSENT_OK : skip_to_deadline(dev, job);
+    if (is_idle(dev, job)) {
+        const int status = job->idle.reports_failures ? check_failures(dev->node, job) : ASSENT_OK;
+        return status != ASSENT_OK || job->left_us == 0 ? status : skip_to_deadline(dev, job);
+    }
     if (uv_now(dev->node->loop) >= job->until_ms)
         return fail_overdue(dev->node, job);
     jobs_wake_at(dev, job->until_ms);

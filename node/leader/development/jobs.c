@@ -10,8 +10,9 @@
 
 static constexpr uint64_t TIMEOUT_MS_DEFAULT = 10'000;
 
-enum { IDLE_TIMEOUT_MS };
-enum { SKIP_MS, SKIP_TIMEOUT_MS };
+/* The fields of a wait, which a skip has behind its own. */
+enum { WAIT_TIMEOUT_MS, WAIT_ALLOW_FAILURES };
+enum { SKIP_MS, SKIP_WAIT };
 
 static void on_proposed(struct raftlog_propose *req, int status, struct assent_bytes bytes)
 {
@@ -85,7 +86,10 @@ static int continue_job(struct development *dev, struct job *job)
     case SPECIAL_DEV_RESET:
         return reset_continue(dev, job);
     default:
-        return idle_continue(dev, job);
+        if (!job->is_superseded)
+            return idle_continue(dev, job);
+        (void)snprintf(job->why, sizeof job->why, "a reset has ended this wait");
+        return ASSENT_CONFLICT;
     }
 }
 
@@ -127,14 +131,20 @@ int development_start_job(struct leader_call *call, const struct codec_node *arg
     }
     const bool skips = call->special == SPECIAL_DEV_SKIP;
     const uint64_t skip_ms = skips ? codec_as_uint(codec_at(args, SKIP_MS)) : 0;
-    const struct codec_node *timeout = codec_at(args, skips ? SKIP_TIMEOUT_MS : IDLE_TIMEOUT_MS);
-    struct job *job = malloc(sizeof *job);
+    const uint32_t wait = skips ? SKIP_WAIT : 0;
+    const struct codec_node *timeout = codec_at(args, wait + WAIT_TIMEOUT_MS);
+    const struct codec_node *allows = codec_at(args, wait + WAIT_ALLOW_FAILURES);
+    struct job *job;
+    STAILQ_FOREACH(job, &dev->jobs, link) /* its client may have given up long ago */
+    job->is_superseded |= call->special == SPECIAL_DEV_RESET;
+    job = malloc(sizeof *job);
     if (job == nullptr)
         return ASSENT_NOMEM;
     *job = (struct job){.call = call,
                         .timeout_ms =
                             codec_kind(timeout) == CODEC_UINT ? codec_as_uint(timeout) : TIMEOUT_MS_DEFAULT,
-                        .left_us = skip_ms * 1000};
+                        .left_us = skip_ms * 1000,
+                        .idle.reports_failures = codec_kind(allows) == CODEC_BOOL && !codec_as_bool(allows)};
     STAILQ_INSERT_TAIL(&dev->jobs, job, link);
     node_wake(call->node);
     return ASSENT_OK;

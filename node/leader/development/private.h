@@ -11,10 +11,16 @@
 /* A job returns it while it goes on, in place of an assent_error. */
 static constexpr int JOB_WAITS = -1;
 
+/* Of a URL or an error in a message. */
+static constexpr size_t TARGET_BYTES_MAX = 160;
+
 struct idle {
     bool is_scanning;
     uint64_t index;    /* that was applied when the scan began */
     uint64_t grace_ms; /* loop time until which a caller's conclusion is awaited */
+    bool reports_failures;
+    uint32_t least_failures; /* of the call that fails most, since the job has seen one; 0: none fails */
+    uint64_t repeated_us;    /* skipped beyond the request, to repeat failed calls */
 };
 
 enum reset_stage { RESET_NEW, RESET_DRAINING, RESET_EMPTYING, RESET_WIPING };
@@ -31,11 +37,12 @@ struct job {
     STAILQ_ENTRY(job) link;
     struct leader_call *call;
     uint64_t timeout_ms;
-    uint64_t until_ms; /* loop time; 0: it has not begun */
-    uint64_t left_us;  /* to be skipped */
+    uint64_t until_ms;  /* loop time; 0: it has not begun */
+    uint64_t left_us;   /* to be skipped */
+    bool is_superseded; /* a reset waits behind it */
     struct idle idle;
     struct reset reset;
-    char why[OUTBOX_ERROR_BYTES + ASSENT_XID_BYTES_MAX + 256]; /* what it waits for, or why it has failed */
+    char why[1024]; /* what it waits for, or why it has failed */
 };
 
 struct messages {
@@ -75,6 +82,16 @@ int reset_continue(struct development *dev, struct job *job);
 void reset_end(struct development *dev, struct job *job);
 /* Propose the command that empties and marks the state.  Returns JOB_WAITS. */
 int reset_propose_wipe(struct development *dev);
+
+/* ---- failures.c ---- */
+
+struct failure {
+    uint32_t count; /* of failed attempts; 0: no call waits for its repetition */
+    int64_t due_us; /* elapsed time of the next attempt */
+};
+
+/* The call that has failed most often.  If there is one, `why` names it and its last error. */
+struct failure failures_find_worst(struct node *node, char *why, size_t why_size);
 
 /* ---- messages.c ---- */
 

@@ -12,6 +12,7 @@ import sys
 import tempfile
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "lib"))
@@ -166,6 +167,34 @@ def check_retries(node, service):
     assert len(service.calls) == 1
     skip(node, 10 * HOUR_MS + HOUR_MS // 2)
     assert len(service.calls) == 11 and len(list_messages(node)) == 1
+
+
+def check_failures(node, service):
+    strict = {"allowFailures": False, "timeoutMs": PATIENCE_S * 1000}
+    statuses = {"/flaky": [503, 503], "/down": [500] * 100}
+    service.respond = lambda call: (service.calls.append(call), ((statuses[call.path] or [200]).pop(), b"{}"))[1]
+    send(node, "heals", f"{service.url}/flaky")
+    assert is_about(node.call("POST", "/dev/idle", strict)["nowMs"], 0)
+    assert read_status(node, "heals")["status"] == "COMMITTED"
+    send(node, "failing", f"{service.url}/down")
+    for path, body, attempts in ("/dev/idle", {}, 5), ("/dev/skip", {"ms": 365 * DAY_MS}, 9):
+        error = node.refuse("POST", path, {**body, **strict})
+        assert f"of failing keeps failing at {service.url}/down (attempt {attempts}): HTTP 500" in error, error
+    statuses["/down"].clear()
+    assert is_about(node.call("POST", "/dev/idle", strict)["nowMs"], 0)
+    assert read_status(node, "failing")["status"] == "COMMITTED"
+    statuses["/down"].append(500)
+    send(node, "patient", f"{service.url}/down", retryBaseMs=HOUR_MS, retryCapMs=HOUR_MS)
+    assert "of patient keeps failing" in node.refuse("POST", "/dev/idle", strict) and is_about(idle(node), 0)
+
+
+def check_abandoned_skip(node, service):
+    send(node, "failing", f"{service.url}/down")
+    with ThreadPoolExecutor() as pool:
+        skipping = pool.submit(node.refuse, "POST", "/dev/skip", {"ms": 3650 * DAY_MS, "timeoutMs": PATIENCE_S * 1000})
+        until(lambda: len(service.calls) > 20, "the skip has begun")
+        assert is_about(reset(node), 0)
+        assert skipping.result() == "CONFLICT: a reset has ended this wait"
 
 
 def check_timeout(node, service):
@@ -324,8 +353,8 @@ def main(*names):
         with tempfile.TemporaryDirectory() as folder:
             check(Path(folder))
     with DevelopmentNode(ASSENTD) as node:
-        for check in select(check_deadlines, check_real_clocks, check_retries, check_timeout, check_messages, check_reset,
-                            check_processes, check_web_pages):
+        for check in select(check_deadlines, check_real_clocks, check_retries, check_failures, check_abandoned_skip,
+                            check_timeout, check_messages, check_reset, check_processes, check_web_pages):
             with Service() as service:
                 reset(node)
                 check(node, service)
