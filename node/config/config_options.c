@@ -156,8 +156,8 @@ const struct option_def config_options[] = {
      "Allow calls to participants and the alert URL in this network: 10.0.0.0/8, an address, or all; "
      "repeatable. The most specific call-allow or call-deny rule wins."},
     {OPTIONS_CALLS, "call-deny", LIST(call_deny), NULL, 0, 0, "network",
-     "Deny such calls to this network; repeatable. Link-local networks (169.254.0.0/16 and fe80::/10) are "
-     "denied unless call-allow names them."},
+     "Deny such calls to this network; repeatable. Link-local networks (169.254.0.0/16 and fe80::/10), "
+     "100.100.100.200 and fd00:ec2::254 are denied unless call-allow names them."},
     {OPTIONS_CALLS, "call-proxy", TEXT(call_proxy), NULL, 0, 0, "URL",
      "HTTP proxy for calls to branches, the alert URL and the spans URL, as "
      "http://[USER:PASSWORD@]HOST:PORT."},

@@ -35,11 +35,15 @@ struct networks {
     struct network row[];
 };
 
-static const struct network link_local[] = {
+/* Where clouds serve a machine's credentials: the link-local networks, and the addresses of Alibaba Cloud and
+ * of AWS with IPv6. */
+static const struct network metadata[] = {
     {{{{[10] = 0xff, 0xff, 169, 254}}, RANGE_IPV4_BITS + 16}, false, true, "169.254.0.0/16"},
     {{{{0xfe, 0x80}}, 10}, false, true, "fe80::/10"},
+    {{{{[10] = 0xff, 0xff, 100, 100, 100, 200}}, 128}, false, true, "100.100.100.200"},
+    {{{{0xfd, 0x00, 0x0e, 0xc2, [14] = 0x02, 0x54}}, 128}, false, true, "fd00:ec2::254"},
 };
-#define LINK_LOCAL_NR (sizeof(link_local) / sizeof(link_local[0]))
+#define METADATA_NR (sizeof(metadata) / sizeof(metadata[0]))
 
 /* Whom it reaches: who connects to 0.0.0.0 or :: gets this machine. */
 static struct range_place reached(struct range_place at)
@@ -87,7 +91,7 @@ static bool add(struct networks *n, const char *text, bool allow, char *err, siz
 bool networks_open(struct networks **out, char *const *allow, uint32_t allow_n, char *const *deny,
                    uint32_t deny_n, char *err, size_t err_size)
 {
-    size_t room = LINK_LOCAL_NR + 2 * ((size_t)allow_n + deny_n);
+    size_t room = METADATA_NR + 2 * ((size_t)allow_n + deny_n);
     struct networks *n = calloc(1, sizeof(*n) + room * sizeof(n->row[0]));
     assert(n != NULL);
     n->references = 1;
@@ -97,8 +101,8 @@ bool networks_open(struct networks **out, char *const *allow, uint32_t allow_n, 
         ok = add(n, deny[i], false, err, err_size);
     for (uint32_t i = 0; ok && i < allow_n; i++)
         ok = add(n, allow[i], true, err, err_size);
-    memcpy(&n->row[n->n], link_local, sizeof(link_local)); /* last: of equal ones the first decides */
-    n->n += LINK_LOCAL_NR;
+    memcpy(&n->row[n->n], metadata, sizeof(metadata)); /* last: of equal ones the first decides */
+    n->n += METADATA_NR;
     *out = n;
     if (!ok) {
         networks_close(n);
@@ -154,14 +158,14 @@ bool networks_permit(const struct networks *networks, const struct sockaddr *add
     }
     at = reached(at);
     const struct network *rule = networks != NULL ? narrowest(networks->row, networks->n, &at)
-                                                  : narrowest(link_local, LINK_LOCAL_NR, &at);
+                                                  : narrowest(metadata, METADATA_NR, &at);
     if (rule == NULL || rule->allow)
         return true;
     const bool old = range_is_ipv4(&at);
     inet_ntop(old ? AF_INET : AF_INET6, old ? at.byte + 12 : at.byte, text, sizeof(text));
     if (rule->own)
-        snprintf(why, why_size, "calls to %s are refused: %s is link-local, and no call-allow opens it", text,
-                 rule->text);
+        snprintf(why, why_size, "calls to %s are refused: %s is %s, and no call-allow opens it", text,
+                 rule->text, rule->range.bits == 128 ? "a cloud's metadata service" : "link-local");
     else
         snprintf(why, why_size, "calls to %s are refused by call-deny %s", text, rule->text);
     return false;

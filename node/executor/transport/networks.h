@@ -1,9 +1,10 @@
 /* Which networks calls out may go to: those to branches, to receivers of messages and to the alert URL.
  *
  * The narrowest network that holds an address decides; of two equal ones the one that is denied.  What no
- * network holds is allowed.  Link-local networks (169.254.0.0/16 and fe80::/10, where clouds answer questions
- * about a machine and its credentials) are denied from the start, and an allowed network that is as narrow or
- * narrower opens them.  An IPv4 address that is written as IPv6 (::ffff:10.0.0.1) is the IPv4 address. */
+ * network holds is allowed.  Link-local networks (169.254.0.0/16 and fe80::/10), 100.100.100.200 and
+ * fd00:ec2::254, where clouds answer questions about a machine and its credentials, are denied from the
+ * start, and an allowed network that is as narrow or narrower opens them.  An IPv4 address that is written as
+ * IPv6 (::ffff:10.0.0.1) is the IPv4 address. */
 #ifndef NODE_NETWORKS_H
 #define NODE_NETWORKS_H
 
@@ -24,7 +25,7 @@ struct networks *networks_retain(const struct networks *networks);
 void networks_close(struct networks *networks);
 
 /* May a call go to this address?  False: `why` is a sentence that names the rule.  NULL: there are no rules
- * but that of link-local networks. */
+ * but those from the start. */
 bool networks_permit(const struct networks *networks, const struct sockaddr *address, char *why,
                      size_t why_size);
 

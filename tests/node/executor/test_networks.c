@@ -58,6 +58,15 @@ static void the_narrowest_network_decides(void **state)
         {{0}, {0}, "fe80::1", false},
         {{0}, {0}, "febf:ffff::1", false},
         {{0}, {0}, "fec0::1", true},
+        /* and the metadata services outside of them */
+        {{0}, {0}, "100.100.100.200", false},
+        {{0}, {0}, "::ffff:100.100.100.200", false},
+        {{0}, {0}, "100.100.100.201", true},
+        {{0}, {0}, "fd00:ec2::254", false},
+        {{0}, {0}, "fd00:ec2::253", true},
+        {{"100.64.0.0/10"}, {0}, "100.100.100.200", false},
+        {{"fd00::/8"}, {0}, "fd00:ec2::254", false},
+        {{"100.100.100.200"}, {0}, "100.100.100.200", true},
         /* link-local ones are opened by what names them, not by a wider network */
         {{"169.254.169.254"}, {0}, "169.254.169.254", true},
         {{"169.254.169.254"}, {0}, "169.254.169.253", false},
@@ -112,6 +121,8 @@ static void a_refusal_names_its_rule(void **state)
     assert_false(permitted(NULL, "fe80::1", why));
     assert_string_equal(why,
                         "calls to fe80::1 are refused: fe80::/10 is link-local, and no call-allow opens it");
+    assert_false(permitted(NULL, "fd00:ec2::254", why));
+    assert_non_null(strstr(why, "fd00:ec2::254 is a cloud's metadata service, and no call-allow"));
     assert_true(permitted(NULL, "127.0.0.1", why));
     struct networks *n = open_rules((const char *[RULES_MAX]){0}, (const char *[RULES_MAX]){"10.0.0.0/8"});
     assert_false(permitted(n, "::ffff:10.0.0.1", why));
