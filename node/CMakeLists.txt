@@ -195,6 +195,7 @@ add_library(assent_node STATIC
     api/http/stream.c
     api/http/tls.c
     api/http/wait.c
+    api/request/prepare.c
     api/request/query.c
     api/request/request.c
     api/request/request_access.c
@@ -202,7 +203,6 @@ add_library(assent_node STATIC
     api/request/request_limits.c
     api/request/request_list.c
     api/request/request_page.c
-    api/request/request_services.c
     api/request/request_step.c
     api/rpc/rpc.c
     api/rpc/rpc_frame.c

@@ -14,9 +14,8 @@
 #include "common/codec/trace.h"
 #include "node/api/http/arguments.h"
 #include "node/api/http/request_http.h"
-#include "node/api/request/request_services.h"
+#include "node/api/request/prepare.h"
 #include "node/replica/context.h"
-#include "node/seal/seal_command.h"
 
 /* The values of a command or of a step, by position. */
 struct fields {
@@ -343,26 +342,21 @@ int outbox_message_encode(struct node *node, const struct sm_outbox *outbox, con
                           char why[OUTBOX_ERROR_BYTES])
 {
     struct command command;
-    void *respelled = NULL, *sealed = NULL;
+    struct prepared_command prepared = {};
     why[0] = 0;
     write_command(node, outbox, cells, after, may_have_run, out, why);
     if (why[0] != 0)
         return ASSENT_INVALID;
-    struct assent_bytes bytes = codec_written(out);
-    int status = command_decode_forwarded(&node->answers, bytes, &command, why, OUTBOX_ERROR_BYTES);
+    const struct prepare_input input = {.bytes = codec_written(out), .decoded = &command};
+    int status = command_decode_forwarded(&node->answers, input.bytes, &command, why, OUTBOX_ERROR_BYTES);
     if (status == ASSENT_OK)
         status = check_process_key(&command, cells[OUTBOX_KEY], why);
     if (status == ASSENT_OK)
-        status = request_check_services(node->config, &command, why, OUTBOX_ERROR_BYTES);
-    if (status == ASSENT_OK) {
-        respelled = command_respell(&command, &bytes);
-        status = seal_command(node->seal, &bytes, &sealed, why, OUTBOX_ERROR_BYTES);
-    }
-    if (status == ASSENT_OK && (respelled != NULL || sealed != NULL)) {
+        status = prepare_command(node, &input, &prepared, why, OUTBOX_ERROR_BYTES);
+    if (status == ASSENT_OK && prepared.memory != NULL) {
         codec_writer_reset(out);
-        codec_raw(out, bytes);
+        codec_raw(out, prepared.bytes);
     }
-    free(sealed);
-    free(respelled);
+    free(prepared.memory);
     return status;
 }

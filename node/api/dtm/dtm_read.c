@@ -7,7 +7,6 @@
 #include "common/codec/bytes.h"
 #include "common/percent.h"
 #include "node/api/dtm/dtm_private.h"
-#include "node/api/request/request_services.h"
 
 /* DTM's own version this door was written after. */
 #define DTM_VERSION_TEXT "v1.19.0"
@@ -37,10 +36,9 @@ enum request_next dtm_step(struct request *r, enum route_kind kind)
     struct command command;
     int status = command_decode(r->tools.arena, bytes, kind == ROUTE_QUERY, false, &command, call->why,
                                 sizeof call->why);
-    if (status == ASSENT_OK && kind == ROUTE_COMMAND)
-        status = request_check_services(r->node->config, &command, call->why, sizeof call->why);
     if (status == ASSENT_OK) {
-        status = request_step(r, kind, bytes);
+        status = kind == ROUTE_COMMAND ? request_step_command(r, bytes, &command, NULL)
+                                       : request_step(r, kind, bytes);
         if (status != ASSENT_OK)
             snprintf(call->why, sizeof call->why, "%s", r->tools.why);
     }

@@ -15,7 +15,6 @@
 #include "node/api/http/wait.h"
 #include "node/api/request/query_wait.h"
 #include "node/api/request/request_access.h"
-#include "node/api/request/request_services.h"
 #include "node/config/serves.h"
 #include "node/replica/context.h"
 
@@ -72,22 +71,16 @@ static int encode(struct request *r, const struct command_session *session, cons
     status = special ? check_special(a, r->route->type, list)
                      : command_decode(r->tools.arena, bytes, r->route->kind == ROUTE_QUERY, true, &command,
                                       a->why, sizeof a->why);
-    if (status == ASSENT_OK && r->route->kind == ROUTE_COMMAND)
-        status = request_check_services(r->node->config, &command, a->why, sizeof a->why);
     if (status != ASSENT_OK)
         return status;
     if (r->route->kind == ROUTE_QUERY)
         a->wait_ms = query_wait_read_ms(&command);
     r->special = special ? r->route->type : 0;
     r->member = leader_call_find_member(r->special, list);
-    void *respelled = r->route->kind == ROUTE_COMMAND ? command_respell(&command, &bytes)
-                      : r->route->kind == ROUTE_QUERY ? query_respell(&command, &bytes)
-                                                      : NULL;
-    void *named = NULL;
-    if (application != NULL)
-        named = command_name_application(&bytes, bytes_of(application));
+    if (r->route->kind == ROUTE_COMMAND)
+        return request_step_command(r, bytes, &command, application);
+    void *respelled = special ? NULL : query_respell(&command, &bytes);
     status = request_step(r, r->route->kind, bytes);
-    free(named);
     free(respelled);
     return status;
 }

@@ -209,10 +209,12 @@ void request_end(struct request *r, int code, struct assent_bytes detail);
 
 /* ---- for faces ---- */
 
-/* Name the next step: a ROUTE_COMMAND or ROUTE_QUERY as encoded bytes (copied).  A command's secrets are
- * sealed when the node has keys.  ASSENT_NOMEM, and what seal_command() says, with a message in
- * `tools.why`. */
+/* Name the next step: a command, a query or the arguments of a leader call, as encoded bytes (copied).
+ * ASSENT_NOMEM, and what prepare_command() says, with a message in `tools.why`. */
 int request_step(struct request *r, enum route_kind kind, struct assent_bytes bytes);
+/* The same for a command that a client has written; the arguments are those of struct prepare_input. */
+int request_step_command(struct request *r, struct assent_bytes bytes, const struct command *decoded,
+                         const char *application);
 /* The same for a query that this node answers from what it has applied, asking no other one: the face knows
  * that what it looks for is there, because an event of this node said so. */
 int request_step_here(struct request *r, struct assent_bytes bytes);

@@ -5,6 +5,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/conceal.h"
 #include "common/codec/mask.h"
+#include "node/api/request/prepare.h"
 #include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
@@ -26,24 +27,30 @@ static int keep_step(struct request *r, enum route_kind kind, struct assent_byte
     return ASSENT_OK;
 }
 
+int request_step_command(struct request *r, struct assent_bytes bytes, const struct command *decoded,
+                         const char *application)
+{
+    const struct prepare_input input = {bytes, decoded, &r->principal, application};
+    struct prepared_command prepared;
+    int status = prepare_command(r->node, &input, &prepared, r->tools.why, ARGUMENT_WHY_MAX);
+    if (status == ASSENT_OK) {
+        r->sealed = prepared.is_sealed;
+        r->reseals = 0;
+        status = keep_step(r, ROUTE_COMMAND, prepared.bytes);
+    }
+    free(prepared.memory);
+    return status;
+}
+
 int request_step(struct request *r, enum route_kind kind, struct assent_bytes bytes)
 {
-    void *sealed = NULL, *named = NULL;
-    int status = ASSENT_OK;
     if (kind == ROUTE_COMMAND)
-        named = request_add_caller(&r->principal, &bytes);
-    if (kind != ROUTE_QUERY) {
-        const struct seal *seal = kind == ROUTE_COMMAND ? r->node->seal : NULL;
-        status = seal_command(seal, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);
-    }
-    if (status == ASSENT_OK) {
-        r->sealed = sealed != NULL;
-        r->reseals = 0;
-        status = keep_step(r, kind, bytes);
-    }
-    free(sealed);
-    free(named);
-    return status;
+        return request_step_command(r, bytes, NULL, NULL);
+    void *sealed = NULL; /* without keys, it only refuses a text that looks encrypted */
+    const int status =
+        kind == ROUTE_QUERY ? ASSENT_OK : seal_command(NULL, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);
+    r->sealed = false;
+    return status == ASSENT_OK ? keep_step(r, kind, bytes) : status;
 }
 
 int request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,

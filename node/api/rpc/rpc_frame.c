@@ -9,7 +9,7 @@
 #include "common/codec/conceal.h"
 #include "common/codec/mask.h"
 #include "common/tls/tls_channel.h"
-#include "node/api/request/request_services.h"
+#include "node/api/request/prepare.h"
 #include "node/api/rpc/rpc_private.h"
 #include "node/config/serves.h"
 #include "node/leader/checks/proposal.h"
@@ -240,8 +240,6 @@ static int read_command(struct rpc_connection *c, struct assent_bytes *bytes, st
     int status = request_authorize(c->rpc->node, &c->principal, *bytes, false, why, why_size);
     if (status == ASSENT_OK)
         status = command_decode(arena, *bytes, false, true, out, why, why_size);
-    if (status == ASSENT_OK)
-        status = request_check_services(c->rpc->node->config, out, why, why_size);
     if (status == ASSENT_OK && c->principal.known)
         *signed_copy = command_sign(out, c->principal.name, bytes);
     return *signed_copy != NULL ? command_decode(arena, *bytes, false, true, out, why, why_size) : status;
@@ -295,18 +293,16 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         struct rpc_call *call = call_new(c, id);
         call->wait.proposal = (struct proposal){.data = call};
         call->reader = request_make_reader(rpc->node, &c->principal, bytes, false);
-        void *respelled = command_respell(&command, &bytes), *sealed;
-        void *named = request_add_caller(&c->principal, &bytes);
-        status = seal_command(rpc->node->seal, &bytes, &sealed, why, sizeof why);
+        const struct prepare_input input = {bytes, &command, &c->principal, NULL};
+        struct prepared_command prepared;
+        status = prepare_command(rpc->node, &input, &prepared, why, sizeof why);
         if (status == ASSENT_OK)
-            status = reserve_call(call, bytes.size, why, sizeof why);
+            status = reserve_call(call, prepared.bytes.size, why, sizeof why);
         if (status == ASSENT_OK)
-            status = proposal_start(&call->wait.proposal, rpc->node, 0, bytes, on_command);
+            status = proposal_start(&call->wait.proposal, rpc->node, 0, prepared.bytes, on_command);
         if (call->wait.proposal.why != NULL)
             refusal = call->wait.proposal.why;
-        free(sealed);
-        free(named);
-        free(respelled);
+        free(prepared.memory);
         if (status != ASSENT_OK)
             call_delete(call);
     }

@@ -78,9 +78,10 @@ void proposal_init_registry(struct proposal_registry *all, const struct proposal
 /* After the log has closed, and before the databases do.  Those that wait end with SHUTDOWN. */
 void proposal_close_registry(struct proposal_registry *all);
 
-/* The one entrance to the log.  Pass a valid `command` (copied) through the checks, and propose it.
- * `skipped` has the bit `1 << row` of each check that does not apply.  Unless it returns ASSENT_OK, `cb`
- * never fires, and `why` may have a message that must be used at once. */
+/* Pass a valid `command` (copied) through the checks, and propose it.  Every command of a client enters the
+ * log here; the leader proposes its own ticks, reports and records directly.  `skipped` has the bit
+ * `1 << row` of each check that does not apply.  Unless it returns ASSENT_OK, `cb` never fires, and `why` may
+ * have a message that must be used at once. */
 [[nodiscard]] int proposal_start(struct proposal *p, struct node *node, uint32_t skipped,
                                  struct assent_bytes command, proposal_cb cb);
 
