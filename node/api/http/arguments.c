@@ -289,6 +289,18 @@ static int read_query(struct arguments *a, struct assent_bytes query, bool use_b
     return ASSENT_OK;
 }
 
+/* A trace context comes from outside of the application, and must not fail its work. */
+static void drop_long_traces(struct arguments *a)
+{
+    for (uint32_t i = 0; i < a->n; i++) {
+        const struct field *f = &a->fields[i];
+        if ((f->flags & FIELD_VOLATILE) != 0 && a->value[i].from == ARGUMENT_JSON &&
+            json_string_length(a->value[i].json) > f->max &&
+            (strcmp(f->name, "traceparent") == 0 || strcmp(f->name, "tracestate") == 0))
+            a->value[i] = (struct argument){.from = ARGUMENT_ABSENT};
+    }
+}
+
 int arguments_read(struct arguments *a, const struct field *fields, const struct argument_source *source)
 {
     forget_document(a);
@@ -313,7 +325,11 @@ int arguments_read(struct arguments *a, const struct field *fields, const struct
         return ASSENT_INVALID;
     }
     int status = read_query(a, source->query, source->use_body);
-    return status != ASSENT_OK || !source->use_body ? status : read_body(a, source->body);
+    if (status == ASSENT_OK && source->use_body)
+        status = read_body(a, source->body);
+    if (status == ASSENT_OK)
+        drop_long_traces(a);
+    return status;
 }
 
 /* ---- converting ---- */

@@ -19,8 +19,6 @@
 #define ADVANCE  "/process/advance"
 
 static constexpr uint32_t MEMBERS_MAX = 64;
-/* As much as a request alone could carry.  An invalid trace context is ignored, here as there. */
-static constexpr uint32_t HEADER_BYTES_MAX = 32 * 1024;
 /* The responses of all members then fit the response of the batch. */
 static constexpr size_t MEMBER_RESPONSE_BYTES_MAX = ASSENT_BODY_BYTES_MAX / MEMBERS_MAX;
 
@@ -33,8 +31,8 @@ static const struct field member_fields[MEMBER_FIELDS + 1] = {
                      .words = STEP " " CONCLUDE " " ROLLBACK " " START " " ADVANCE},
     [MEMBER_BODY] = {.name = "body", .kind = FIELD_JSON},
     [MEMBER_KEY] = {.name = "idempotencyKey", .kind = FIELD_TEXT, .max = ASSENT_KEY_BYTES_MAX},
-    [MEMBER_TRACEPARENT] = {.name = "traceparent", .kind = FIELD_TEXT, .max = HEADER_BYTES_MAX},
-    [MEMBER_TRACESTATE] = {.name = "tracestate", .kind = FIELD_TEXT, .max = HEADER_BYTES_MAX},
+    [MEMBER_TRACEPARENT] = {.name = "traceparent", .kind = FIELD_TEXT},
+    [MEMBER_TRACESTATE] = {.name = "tracestate", .kind = FIELD_TEXT},
 };
 
 const struct field request_batch_fields[] = {
@@ -93,13 +91,14 @@ static const char *find_uri(const struct codec_node *fields)
     return NULL;
 }
 
-/* Gives a C string, or NULL for nil. */
+/* Gives a C string, or NULL for nil.  A text with a NUL becomes empty, which no header may be. */
 static char *copy_header(const struct codec_node *value)
 {
     if (codec_kind(value) == CODEC_NIL)
         return NULL;
     const struct assent_bytes bytes = codec_as_bytes(value);
-    char *text = strndup((const char *)bytes.base, bytes.size);
+    const bool is_text = bytes.size > 0 && memchr(bytes.base, 0, bytes.size) == NULL;
+    char *text = is_text ? strndup((const char *)bytes.base, bytes.size) : strdup("");
     if (text == NULL)
         abort();
     return text;
@@ -141,22 +140,13 @@ static void decode_member(struct request_batch *batch, struct member *member, co
 
 static bool is_valid_member(const struct codec_node *fields, uint32_t index, char *why)
 {
-    if (find_uri(fields) == NULL) {
-        (void)snprintf(why, ARGUMENT_WHY_MAX,
-                       "field 'requests[%u].path' must be " STEP ", " CONCLUDE ", " ROLLBACK ", " START
-                       " or " ADVANCE,
-                       index);
-        return false;
-    }
-    for (uint32_t i = MEMBER_KEY; i < MEMBER_FIELDS; i++) {
-        const struct assent_bytes text = codec_as_bytes(codec_at(fields, i));
-        if (text.size > member_fields[i].max || (text.size > 0 && memchr(text.base, 0, text.size) != NULL)) {
-            (void)snprintf(why, ARGUMENT_WHY_MAX, "field 'requests[%u].%s' takes up to %u bytes without NUL",
-                           index, member_fields[i].name, (unsigned)member_fields[i].max);
-            return false;
-        }
-    }
-    return true;
+    if (find_uri(fields) != NULL)
+        return true;
+    (void)snprintf(why, ARGUMENT_WHY_MAX,
+                   "field 'requests[%u].path' must be " STEP ", " CONCLUDE ", " ROLLBACK ", " START
+                   " or " ADVANCE,
+                   index);
+    return false;
 }
 
 static int decode_members(struct request *r, const struct codec_node *members,

@@ -131,6 +131,7 @@ static void an_invalid_member_fails_alone(void **)
         {"'body':[]", "400:MALFORMED 200", "must be a JSON object"},
         {"'tracestate':null", "400:INVALID 200", "xid"},
         {"'body':{'xid':'x'},'idempotencyKey':'a b'", "400:INVALID 200", "Idempotency-Key takes"},
+        {"'body':{'xid':'x'},'idempotencyKey':'a\\u0000b'", "400:INVALID 200", "Idempotency-Key takes"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char body[512];
@@ -154,7 +155,6 @@ static void an_invalid_batch_runs_nothing(void **)
         {OF(STEP("06", "a") ",{}"), "'requests[1].path' must be /transaction/step, "},
         {OF(STEP("06", "a") ",{'path':'/batch'}"), "'requests[1].path' must be"},
         {OF(STEP("06", "a") ",{'path':'/transaction/rollback?waitMs=1'}"), "'requests[1].path' must be"},
-        {OF(KEYED("06", "a", "a\\u0000b")), "'requests[0].idempotencyKey' takes up to 128 bytes without NUL"},
         {OF(STEP_WITH("06", "a", ",'headers':{}")), "there is no field 'headers'"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
@@ -208,6 +208,28 @@ static void keys_and_traces_belong_to_members(void **)
                            expand("{'xid':'@0a','branch':'a','step':'s','cancelUrl':'http://127.0.0.1:1/',"
                                   "'signingKey':'0123456789abcdef0123456789abcdef'}")),
                  200, "\"status\":\"ACTIVE\"");
+}
+
+static void a_long_trace_context_is_dropped(void **)
+{
+    static char body[200'000];
+    (void)snprintf(
+        body, sizeof body,
+        OF(STEP_WITH("14", "a", ",'traceparent':'" TRACE "','tracestate':'a=%040000d'") "," STEP_WITH(
+            "15", "a",
+            ",'traceparent':'%040000d'") "," STEP_WITH("16",
+                                                       "a','traceparent':'" TRACE "','tracestate':'a=%0511d",
+                                                       "") "," STEP_WITH("17", "a','traceparent':'%0129d",
+                                                                         "") "," KEYED("18", "a",
+                                                                                       "%0129d") "," STEP("1"
+                                                                                                          "9",
+                                                                                                          "a")),
+        0, 0, 0, 0, 0);
+    expect_members(send_batch(0, NULL, body), "200 200 200 200 400:INVALID 200", "Idempotency-Key takes");
+    expect_transaction("14", NULL, 200, "\"traceparent\":\"" TRACE "\"");
+    expect_transaction("15", NULL, 200, "\"traceparent\":\"\"");
+    expect_transaction("16", NULL, 200, "\"traceparent\":\"" TRACE "\"");
+    expect_transaction("17", NULL, 200, "\"traceparent\":\"\"");
 }
 
 static void other_headers_are_those_of_the_batch(void **)
@@ -310,6 +332,7 @@ int main(void)
         cmocka_unit_test(an_invalid_batch_runs_nothing),
         cmocka_unit_test(a_batch_has_up_to_64_members),
         cmocka_unit_test(keys_and_traces_belong_to_members),
+        cmocka_unit_test(a_long_trace_context_is_dropped),
         cmocka_unit_test(other_headers_are_those_of_the_batch),
         cmocka_unit_test(a_quota_refuses_only_what_begins_a_transaction),
         cmocka_unit_test(each_member_says_whether_it_may_have_run),
