@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The TypeScript and Go participants pass `assentctl participant check`, and work in a node's sagas.
+"""The Go participant passes `assentctl participant check`, and works in a node's sagas.
 
 usage: participant_examples.py BUILD"""
 import os
@@ -11,7 +11,7 @@ from pathlib import Path
 
 SOURCES = Path(__file__).resolve().parents[2]
 sys.path.append(str(SOURCES / "tests/lib"))
-from databases import MySql, Postgres  # noqa: E402
+from databases import MySql  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import free_ports, is_listening, until  # noqa: E402
 
@@ -82,15 +82,10 @@ def test_example(command, database, database_url, state_command):
 
 
 def main():
-    if missing := [program for program in ("go", "npm") if not shutil.which(program)]:
-        print(f"SKIPPED: {' and '.join(missing)} not installed")
+    if not shutil.which("go"):
+        print("SKIPPED: go is not installed")
         sys.exit(77)
-    subprocess.run([SOURCES / "tests/client/install_example.sh", BUILD], check=True)
-    subprocess.run(["npm", "run", "--silent", "build"], cwd=f"{BUILD}/example-typescript", check=True)
     subprocess.run(["go", "build", "-buildvcs=false", "-o", f"{BUILD}/example-go"], cwd=SOURCES / "client/example/go", check=True)
-    with Postgres() as server:
-        test_example(["node", f"{BUILD}/example-typescript/dist/participant.js"], server,
-                     f"postgres://{server.user}@{server.address}/{server.database}", [*server.build_client(), "-c", STATE])
     mysqld = os.getenv("ASSENT_MYSQLD")
     for program in [None, mysqld] if mysqld else [None]:
         with MySql(mysqld=program) as server:

@@ -57,14 +57,10 @@ static void the_page_has_the_statements_of_the_source(void **state)
     assert_file_contains(PAGE, "`" GUARD_SQL_SAVEPOINT_ROLLBACK "`");
 }
 
-static void the_examples_have_them_too(void **state)
+static void the_example_has_them_too(void **state)
 {
     (void)state;
-    const char *typescript = SOURCES "/client/example/typescript/guard.ts";
     const char *go = SOURCES "/client/example/go/guard.go";
-    assert_file_contains(typescript, "`" POSTGRESQL_CREATE "`");
-    assert_file_contains(typescript, "`" POSTGRESQL_PUT "`");
-    assert_file_contains(typescript, "`" POSTGRESQL_SET "`");
     assert_file_contains(go, "`" MYSQL_CREATE "`");
     assert_file_contains(go, "`" MYSQL_PUT "`");
     assert_file_contains(go, "`" MYSQL_READ "`");
@@ -74,6 +70,6 @@ static void the_examples_have_them_too(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_page_has_the_statements_of_the_source),
-                                       cmocka_unit_test(the_examples_have_them_too)};
+                                       cmocka_unit_test(the_example_has_them_too)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

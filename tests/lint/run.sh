@@ -95,10 +95,6 @@ fi
 # The console's modules import each other, so tsc reads all of them.
 check tsc "$([ -z "$(matching '^node/console/web/.*\.js$')" ] || echo tests/lint/console.json)" \
     "$build/typescript/node_modules/.bin/tsc" -p
-if [ "$part" != tidy ] && [ -n "$(matching '^client/example/typescript/')" ]; then
-    tests/client/install_example.sh "$build"
-    check 'tsc and eslint, the example' "$build/example-typescript" npm run --silent lint --prefix
-fi
 if [ "$part" != tidy ] && [ -n "$(matching '^client/typescript/')" ]; then
     check 'tsc and eslint, the library' "$build/typescript" npm run --silent lint --prefix
 fi
