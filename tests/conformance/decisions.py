@@ -6,7 +6,7 @@ from processes import until
 from proxy import Request, Response
 from services import KEY, draw_id
 from situations import (ALL, ALONE, FAIL, KILLS, NEVER_MS, PAIRED, add_to, are_new, check, check_end, end_caller_session,
-                        find_called_xid, hide_query, imitate_old_service, list_undone, sign, step)
+                        hide_announcement, hide_query, imitate_node, list_undone, sign, step)
 
 
 def find_callbacks(service, id, name):
@@ -37,17 +37,12 @@ def the_first_step_stores_the_query(shop, id):
 
 
 @add_to(PAIRED, when=are_new)
-def a_chain_of_services_needs_no_delegation(shop, stock, id):
+def a_chain_of_services_needs_neither_a_claim_nor_a_delegation(shop, stock, id):
     check(shop.order(draw_id(), stock.make_call(shop.make_call(step("hold", id)), step("charge", id))), "committed")
     check(shop.read_events(id).count("confirm"), 1)
     check(shop.world.await_end(id), "COMMITTED")
     check(set(shop.list_commands(id) + stock.list_commands(id)), {"step", "conclude"})
-
-
-@add_to(PAIRED, when=are_new)
-def a_caller_writes_its_row_after_any_request_that_may_change_something(shop, stock, id):
-    check(shop.order(id, stock.make_call(query=f"?{id}")), "committed")
-    check(read_caller_states(shop, find_called_xid(stock, id)), ["1"])
+    check(len(shop.world.call("GET", f"/transaction/{shop.world.find_xid(id)}")["branches"]), 2)
 
 
 @add_to(ALONE)
@@ -176,8 +171,8 @@ def a_caller_delegates_unless_its_step_confirms_the_announcement(shop, id):
 
 
 @add_to(PAIRED, when=are_new)
-def a_caller_delegates_after_calling_an_old_service(shop, stock, id):
-    with imitate_old_service(stock):
+def a_caller_delegates_unless_the_called_service_confirms_the_announcement(shop, stock, id):
+    with hide_announcement(stock):
         check(shop.order(draw_id(), stock.make_call(step("hold", id))), "committed")
         check(shop.order(order := draw_id(), stock.make_call()), "committed")
     check_end(stock, id, "COMMITTED", ["hold", "confirm"])
@@ -186,8 +181,8 @@ def a_caller_delegates_after_calling_an_old_service(shop, stock, id):
 
 
 @add_to(PAIRED, when=are_new)
-def an_old_service_at_the_end_of_a_chain_calls_for_a_delegation(shop, stock, id):
-    with imitate_old_service(shop, when=lambda request: id in request.path):
+def an_unconfirmed_step_at_the_end_of_a_chain_calls_for_a_delegation(shop, stock, id):
+    with hide_announcement(shop, when=lambda request: id in request.path):
         check(shop.order(draw_id(), stock.make_call(shop.make_call(step("hold", id), query=f"?{id}"))), "committed")
     check_end(shop, id, "COMMITTED", ["hold", "confirm"])
     assert "delegate" in shop.list_commands(id)
@@ -195,7 +190,7 @@ def an_old_service_at_the_end_of_a_chain_calls_for_a_delegation(shop, stock, id)
 
 @add_to(PAIRED)
 def a_refused_delegation_prevents_the_commit(shop, stock, id):
-    with imitate_old_service(stock), shop.world.open_hook(lambda: shop.world.expire(id)) as hook:
+    with hide_announcement(stock), shop.world.open_hook(lambda: shop.world.expire(id)) as hook:
         check(shop.order(order := draw_id(), stock.make_call(step("book", id)), hook), "rolled back")
     check_end(stock, id, "ROLLED_BACK", list_undone(id))
     check(shop.read_events(order), [])
@@ -213,6 +208,69 @@ def a_caller_delegates_until_its_probe_succeeds(shop, _, id):
     check(shop.list_commands(id), ["step", "delegate", "conclude"])
     assert "queryUrl" not in shop.find_commands(id, "step")[0].json()
     shop.await_announcement()
+
+
+# ---- nested transactions ----
+
+def can_nest(service):
+    """The other libraries cannot name a parent."""
+    return service.label.partition(":")[0] in ("java", "python")
+
+
+def make_nested_saga(service, id):
+    return {"do": "nested", "steps": [{"url": f"{service.world.outside.url}/{id}", "payload": {"id": id}}]}
+
+
+def check_running_saga(shop, id, *actions):
+    """The saga's action gets no result, so it is still running at the commit."""
+    outside = shop.world.outside
+    with outside.intercept(id, lambda _: Response(425), ALL, lambda request: request.headers["assent-op"] == "action", False):
+        check(shop.order(order := draw_id(), *actions), "rolled back")
+        check(shop.world.await_end(id), "ROLLED_BACK")
+    check(shop.read_events(order), [])
+
+
+@add_to(ALONE, when=can_nest)
+def a_running_nested_saga_prevents_the_commit(shop, id):
+    check_running_saga(shop, id, step("book", id), make_nested_saga(shop, id))
+    check(shop.read_events(id), list_undone(id))
+
+
+@add_to(PAIRED, when=lambda _, stock: can_nest(stock))
+def the_running_nested_saga_of_a_called_service_prevents_the_commit(shop, stock, id):
+    check_running_saga(shop, id, step("book", id), stock.make_call(make_nested_saga(stock, id)))
+    check(shop.read_events(id), list_undone(id))
+
+
+@add_to(ALONE, when=can_nest)
+def a_nested_saga_that_has_ended_commits_with_its_caller(shop, id):
+    def await_saga():
+        xid = until(lambda: shop.world.outside.find(id), "the action is called")[0][0].headers["assent-xid"]
+        until(lambda: shop.world.call("GET", f"/transaction/status/{xid}")["status"] == "COMMITTED", "the saga ends")
+
+    with shop.world.open_hook(await_saga) as hook:
+        check(shop.order(id, step("book", id), make_nested_saga(shop, id), hook), "committed")
+    check_end(shop, id, "COMMITTED", ["order", "book"])
+    check({request.headers["assent-op"] for request, _ in shop.world.outside.find(id)}, {"action"})
+
+
+# ---- after a restore ----
+
+@add_to(ALONE, in_stacks=False)
+def a_caller_learns_that_the_cluster_cannot_vouch_for_its_steps(shop, _):
+    def forget(request):
+        return imitate_node(request, 404, error={"code": "TXN_NOT_FOUND", "message": "no such transaction"})
+
+    def flag(request):
+        return imitate_node(request, 200, data=shop.uplink.forward(request).json()["data"] | {"outcome": "UNVERIFIED"})
+
+    for respond in forget, flag:
+        with (shop.intercept_command(id := draw_id(), "conclude", shop.uplink.lose_response),
+              shop.intercept_command(id, "conclude", respond)):
+            check(shop.order(id, step("hold", id)), "unknown")
+        check_end(shop, id, "COMMITTED", ["order", "hold", "confirm"])
+        check(shop.find_commands(id, "rollback"), [])
+        check([one for one in shop.find_commands(id, "conclude") if "assent-cluster-generation" in one.headers], [])
 
 
 # ---- what is stored about a step ----

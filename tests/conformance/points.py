@@ -8,7 +8,7 @@ import threading
 
 from processes import until
 from services import draw_id
-from situations import forward_to_old_service
+from situations import forward_unannounced
 
 REQUESTS_MAX = 100_000
 ORDERS_MAX = 32  # at the same time
@@ -39,7 +39,7 @@ class Stoppable:
 
 
 class Order(Stoppable):
-    """`outcome` is the future of the caller's response.  To reach a delegation, the middle service acts like one of 0.6."""
+    """`outcome` is the future of the caller's response.  To reach a delegation, the middle service gets no announcement."""
 
     def __init__(self, chain, stop):
         super().__init__(stop)
@@ -74,13 +74,13 @@ class Orders(contextlib.ExitStack):
         order = self.find_order(request)
         sender = order.chain.index(service) - (proxy is service.gateway)
         name = f"{Chain._fields[sender]} {request.path.partition('?')[0].rpartition('/')[2]}"
-        process, is_old = order.chain[sender].process, order.delegates and name == "caller work"
+        process, is_hidden = order.chain[sender].process, order.delegates and name == "caller work"
         order.open_requests.append(request)
         try:
             order.pass_point(f"before {name}")
             if process.poll() is not None:  # as if it had died before sending it
                 return None
-            response = forward_to_old_service(service, request) if is_old else proxy.forward(request)
+            response = forward_unannounced(service, request) if is_hidden else proxy.forward(request)
             order.pass_point(f"after {name}")
             return response
         finally:

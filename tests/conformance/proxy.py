@@ -162,7 +162,8 @@ class Proxy(http.server.ThreadingHTTPServer):
 def split_batch(batch):
     """The requests that its members would be alone."""
     return [change_headers(Request("POST", f"/api/v1{member['path']}", batch.headers, json.dumps(member["body"]).encode()),
-                           {"idempotency-key": member.get("idempotencyKey"), "traceparent": member.get("traceparent")})
+                           {"idempotency-key": member.get("idempotencyKey"), "traceparent": member.get("traceparent"),
+                            "tracestate": member.get("tracestate")})
             for member in batch.json()["requests"]]
 
 

@@ -23,7 +23,7 @@ def draw_id():
 class Service:
     """`gateway` is its public address, and `uplink` its address of the cluster.
 
-    `label` is a language, perhaps with a colon and a stack.  The label `old` stands for a library of release 0.6."""
+    `label` is a language, perhaps with a colon and a stack.  The label `old` stands for the library of the last release."""
 
     def __init__(self, world, label, command):
         self.world, self.label, self.command, self.process = world, label, command, None
@@ -84,7 +84,7 @@ class Service:
             self.order(id := draw_id(), self.make_call(query=f"?{id}"))
             return any("assent-query" in request.headers for request, _ in self.gateway.find(id))
 
-        if not self.is_announcing and not self.is_old:
+        if not self.is_announcing:
             self.is_announcing = until(announces, f"{self.name} announces its query")
 
     def kill(self):
@@ -113,8 +113,8 @@ class Service:
         finally:
             restart({})
 
-    def post(self, path, body):
-        return send(self.port, Request("POST", path, {"Content-Type": "application/json"}, json.dumps(body).encode()))
+    def post(self, path, body, **headers):
+        return send(self.port, Request("POST", path, {"Content-Type": "application/json", **headers}, json.dumps(body).encode()))
 
     def place_order(self, id, *actions, **more):
         """The body of the response; None if the service has died."""

@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import hashlib
 import hmac
+import json
 import re
 import threading
 
@@ -41,6 +42,21 @@ def sign(key, *lines):
     return hmac.new(key.encode(), "\n".join(lines).encode(), hashlib.sha256).hexdigest()
 
 
+def replace_body(request, key, value):
+    """A copy of a callback with this JSON as its body, and a valid signature."""
+    body, time = json.dumps(value), re.search(r"\bt=(\d+)", request.headers["assent-signature"])[1]
+    names = "xid", "namespace", "encoding", "branch", "op", "token", "incarnation"
+    digest = sign(key, time, "POST", request.path, *(request.headers.get(f"assent-{name}", "") for name in names), body)
+    return change_headers(dataclasses.replace(request, body=body.encode()), {"assent-signature": f"t={time},v3={digest}"})
+
+
+def imitate_node(request, status, **body):
+    """A response that names the cluster of its request, as a node's does."""
+    headers = {name: value for name, value in request.headers.items() if name.startswith("assent-cluster")}
+    body = json.dumps({"success": status == 200, **body}).encode()
+    return Response(status, {"Content-Type": "application/json", "assent-cluster-generation": "1"} | headers, body)
+
+
 def step(name, id, **more):
     return {"do": name, "id": id, **more}
 
@@ -66,14 +82,14 @@ def hide_query(shop, id):
     return shop.intercept_command(id, "step", forward, ALL)
 
 
-def forward_to_old_service(service, request):
-    """A service of release 0.6 ignores the announcement, and confirms none."""
+def forward_unannounced(service, request):
+    """The service confirms no announcement, like one that uses XA, so its caller must delegate."""
     response = service.gateway.forward(change_headers(request, {"assent-query": None}))
     return response and change_headers(response, {"assent-announced": None})
 
 
-def imitate_old_service(service, when=None):
-    return service.gateway.intercept("/work", lambda request: forward_to_old_service(service, request), ALL, when)
+def hide_announcement(service, when=None):
+    return service.gateway.intercept("/work", lambda request: forward_unannounced(service, request), ALL, when)
 
 
 def find_called_xid(service, text):
@@ -181,6 +197,27 @@ def a_changed_callback_is_refused(shop, id):
         check(shop.order(id, step("hold", id)), "committed")
         check_end(shop, id, "COMMITTED", ["order", "hold", "confirm"])
     check(statuses, [401] * 4)
+
+
+@add_to(ALONE)
+def a_callback_fails_if_its_arguments_have_an_unknown_field(shop, id):
+    """A newer release has run the step.  The callback then reaches one of its instances."""
+    found = []
+
+    def add_field(value):
+        if isinstance(value, dict):
+            return {name: add_field(member) for name, member in value.items()} | ({"gift": 1} if value.get("id") == id else {})
+        return [add_field(member) for member in value] if isinstance(value, list) else value
+
+    def send_to_old_instance(request):
+        key = sign(KEY, "assent-step", "note", request.headers["assent-branch"])
+        found.extend([shop.gateway.forward(replace_body(request, key, add_field(request.json()))).status, shop.read_events(id)])
+        return shop.gateway.forward(replace_body(request, key, request.json()))
+
+    with shop.gateway.intercept("/assent/steps/note", send_to_old_instance):
+        check(shop.order(draw_id(), step("note", id), FAIL), "rolled back")
+        check_end(shop, id, "ROLLED_BACK", ["note", "unnote"])
+    check(found, [500, ["note"]])
 
 
 @add_to(ALONE)
@@ -413,16 +450,31 @@ def a_remote_step_whose_failure_is_caught_prevents_the_commit(shop, stock, id):
     check_end(stock, id, "ROLLED_BACK", [])
 
 
-@add_to(PAIRED)
-def requests_without_a_step_need_no_cluster(shop, stock, id):
-    """Only a service that does not confirm the announcement makes its caller ask."""
+@add_to(PAIRED, when=lambda shop, _: are_new(shop))
+def requests_without_a_step_need_only_their_claims(shop, stock, id):
+    """The claim of a gateway's request covers the further one."""
     def list_commands():
-        return [request.path.rpartition("/")[2] for one in {shop, stock} for request, _ in one.uplink.find("/transaction/")
-                if find_called_xid(stock, id).encode() in request.path.encode() + request.body]
+        return {request.headers.get("idempotency-key", name): name for one in {shop, stock}
+                for request, _ in one.uplink.find("/transaction/") if xid.encode() in request.path.encode() + request.body
+                for name in [request.path.rpartition("/")[2]]}.values()
 
-    check(shop.order(id, stock.make_call(query=f"?{id}"), stock.make_call(FAIL, catch=True)), "committed")
-    check(list_commands(), ["delegate"] if stock.is_old and not shop.is_old else [])
-    check(shop.read_events(id), ["order"])
+    check(shop.order(id, stock.make_call(shop.make_call(), query=f"?{id}"), stock.make_call(FAIL, catch=True)), "committed")
+    shop.world.xids[id] = xid = find_called_xid(stock, id)
+    check_end(shop, id, "COMMITTED", ["order"])
+    until(lambda: "conclude" in list_commands(), "the conclusion is recorded")
+    check(sorted(list_commands()), ["conclude", "step", "step"])
+    check(shop.execute(f"select branch from assent_branch where xid = '{xid}'"), "")
+
+
+@add_to(PAIRED, when=are_new)
+def a_request_outside_the_transaction_needs_no_cluster_and_runs_no_step(shop, stock, id):
+    since = len(shop.uplink.find("/transaction/step"))
+    check(shop.order(id, stock.make_call(query=f"?{id}", outside=True),
+                     stock.make_call(step("book", id), query=f"?{id}", outside=True, catch=True)), "committed")
+    check([("assent-transaction" in request.headers, response.status) for request, response in stock.gateway.find(id)],
+          [(False, 200), (False, 422)])
+    check((shop.read_events(id), shop.uplink.find("/transaction/step")[since:]), (["order"], []))
+    assert "book" not in stock.read_events(id)
 
 
 @add_to(PAIRED)
@@ -480,7 +532,7 @@ def a_request_for_another_target_is_refused(shop, stock, id):
 
 @add_to(KILLS)
 def a_caller_is_killed_before_its_delegation(shop, stock, id):
-    with imitate_old_service(stock), shop.intercept_command(id, "delegate", lambda request: shop.kill()):
+    with hide_announcement(stock), shop.intercept_command(id, "delegate", lambda request: shop.kill()):
         check(shop.order(order := draw_id(), stock.make_call(step("book", id))), None)
     shop.revive()
     shop.world.expire(id)
@@ -490,7 +542,7 @@ def a_caller_is_killed_before_its_delegation(shop, stock, id):
 
 @add_to(KILLS)
 def a_caller_is_killed_before_its_commit(shop, stock, id):
-    with imitate_old_service(stock), shop.intercept_command(id, "delegate", lambda r: shop.uplink.forward(r) and shop.kill()):
+    with hide_announcement(stock), shop.intercept_command(id, "delegate", lambda r: shop.uplink.forward(r) and shop.kill()):
         check(shop.order(order := draw_id(), stock.make_call(step("book", id))), None)
     shop.revive()
     check_end(stock, id, "ROLLED_BACK", list_undone(id))
@@ -547,7 +599,7 @@ def the_leader_is_killed_after_the_delegation(shop, stock, id):
         shop.uplink.forward(request)
         shop.world.cluster.kill_leader()
 
-    with imitate_old_service(stock), shop.intercept_command(id, "delegate", kill_leader):
+    with hide_announcement(stock), shop.intercept_command(id, "delegate", kill_leader):
         outcome = shop.order(order := draw_id(), stock.make_call(step("hold", id)))
     shop.world.cluster.start()
     is_committed = shop.read_events(order) == ["order"]  # the query may have overtaken a slow repetition

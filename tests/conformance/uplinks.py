@@ -1,11 +1,12 @@
 """Situations on the way to the cluster: shared requests, lost conclusions, silent repetitions and outages."""
 import concurrent.futures
 import threading
+import time
 
 from processes import PATIENCE_S, until
 from proxy import Response, split_batch
 from services import draw_id
-from situations import ALL, ALONE, FAIL, NEVER_MS, add_to, check, check_end, list_undone, step
+from situations import ALL, ALONE, FAIL, NEVER_MS, add_to, check, check_end, imitate_node, list_undone, step
 
 CONNECTIONS = 4  # of a service's pool
 NO_LEADER = Response(503, {"Content-Type": "application/json"},
@@ -60,6 +61,53 @@ def the_members_of_a_batch_whose_response_is_lost_run_once(shop, _):
         check(outcome, "committed")
         check_end(shop, id, "COMMITTED", ["order", "book"])
         check(shop.list_commands(id).count("step"), 1)
+
+
+@add_to(ALONE, in_stacks=False)
+def a_member_of_a_batch_gets_the_result_that_it_would_have_had_alone(shop, _):
+    def change_leader(batch, _):
+        members = [NO_LEADER.json() | {"status": NO_LEADER.status}] * len(split_batch(batch))
+        return imitate_node(batch, 200, data={"responses": members})
+
+    def refuse_batch(batch, _):
+        return imitate_node(batch, 400, error={"code": "INVALID", "message": "a field of another member is too long"})
+
+    for handle in change_leader, refuse_batch:
+        for id, outcome in disturb_batch(shop, handle)[1].items():
+            check(outcome, "committed")
+            check_end(shop, id, "COMMITTED", ["order", "book"])
+
+
+@add_to(ALONE)
+def a_trace_context_that_is_too_long_is_dropped(shop, id):
+    """Each of its members is valid."""
+    url, state = f"{shop.world.outside.url}/{id}", ",".join(f"vendor{number}={id * 15}" for number in range(4))
+    response = shop.post("/order", {"id": draw_id(), "actions": [step("hold", id), step("send", id, url=url)]},
+                         traceparent=f"00-{'1' * 32}-{'2' * 16}-01", tracestate=state)
+    check(response.json()["outcome"], "committed")
+    check_end(shop, id, "COMMITTED", ["hold", "confirm"])
+    message = until(lambda: shop.world.outside.find(id), "the message arrives")[0][0]
+    for request in message, *shop.find_commands(id):
+        assert len(request.headers.get("tracestate", "")) <= 512 and state.encode() not in request.body, request
+
+
+@add_to(ALONE, when=lambda shop: shop.label.startswith("go"), in_stacks=False)
+def a_caller_returns_at_its_deadline_while_the_cluster_hangs(shop, _):
+    """Each wait for the cluster would last five seconds or more.  A stalled machine delays only some of the orders."""
+    def is_prompt():
+        id, has_returned, start = draw_id(), threading.Event(), time.monotonic()
+
+        def hang(request):
+            shop.world.record_xid(request)
+            return has_returned.wait(PATIENCE_S) and shop.uplink.forward(request)
+
+        with shop.intercept_command(id, "", hang, ALL):
+            outcome, seconds = shop.order(id, step("book", id), deadlineMs=500), time.monotonic() - start
+            has_returned.set()
+        check((outcome, shop.read_events(id)), ("rolled back", []))
+        return seconds < 3
+
+    assert any(is_prompt() for _ in range(5))
 
 
 @add_to(ALONE, in_stacks=False)

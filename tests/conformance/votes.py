@@ -5,38 +5,26 @@ import threading
 from processes import PATIENCE_S, until
 from proxy import Response, change_headers
 from services import draw_id
-from situations import (ALL, FAIL, NEVER_MS, PAIRED, add_to, are_new, check, check_end, forward_to_old_service, list_undone,
-                        step)
-
-
-def check_agreement(shop, stock, order, id, outcome):
-    """The order and its step `book` stay or go together, also after the timeout."""
-    shop.world.expire(id)
-    check(shop.read_events(order), ["order"] if outcome == "committed" else [])
-    check_end(stock, id, *(("COMMITTED", ["book"]) if outcome == "committed" else ("ROLLED_BACK", list_undone(id))))
+from situations import ALL, FAIL, NEVER_MS, PAIRED, add_to, are_new, check, check_end, list_undone, step
 
 
 @add_to(PAIRED, when=are_new)
-def the_step_of_a_replayed_request_ends_as_its_caller(shop, stock, _):
-    """The service recognizes the second copy by its key, so its response says that nothing has begun."""
-    def send_twice_to_old_service(request):
-        forward_to_old_service(stock, request)
-        return forward_to_old_service(stock, request)
-
-    for replay, rest, outcome in ((stock.gateway.send_twice, [], "committed"), (stock.gateway.send_twice, [FAIL], "rolled back"),
-                                  (send_twice_to_old_service, [], "committed")):
-        order, id = draw_id(), draw_id()
-        with stock.gateway.intercept("/work", replay):
-            check(shop.order(order, stock.make_call(step("book", id), key=id), *rest), outcome)
-        check_agreement(shop, stock, order, id, outcome)
-
-
-@add_to(PAIRED, when=are_new)
-def the_step_of_a_request_that_the_client_replays_ends_as_its_caller(shop, stock, id):
+def the_step_of_a_request_that_the_client_replays_is_undone(shop, stock, id):
     """Some HTTP clients repeat a request with an Idempotency-Key when a used connection breaks."""
     with stock.gateway.intercept(id, stock.gateway.lose_response):
-        outcome = shop.order(order := draw_id(), stock.make_call(), stock.make_call(step("book", id), key=id, query=f"?{id}"))
-    check_agreement(shop, stock, order, id, outcome)
+        check(shop.order(order := draw_id(), stock.make_call(), stock.make_call(step("book", id), key=id, query=f"?{id}")),
+              "rolled back")
+    check_end(stock, id, "ROLLED_BACK", list_undone(id))
+    check(shop.read_events(order), [])
+
+
+@add_to(PAIRED, when=lambda shop, stock: shop is stock, in_stacks=False)
+def a_vote_without_the_header_begun_has_work(shop, stock, id):
+    """An XA service sends one after a 401."""
+    with stock.gateway.intercept("/work", lambda request: change_headers(stock.gateway.forward(request), {"assent-begun": None})):
+        check(shop.order(draw_id(), stock.make_call(step("hold", id))), "committed")
+    check_end(stock, id, "COMMITTED", ["hold", "confirm"])
+    check(shop.find_commands(id, "status"), [])
 
 
 @add_to(PAIRED, when=are_new)
