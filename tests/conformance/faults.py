@@ -27,7 +27,7 @@ from process_kills import IN_CALL, OUTSIDE_CALLS, check_process_fault  # noqa: E
 from processes import until  # noqa: E402
 from run import LANGUAGES, build_services  # noqa: E402
 from runner import exit_with, run_suite  # noqa: E402
-from scripts import check_process, sleep, start_process  # noqa: E402
+from scripts import await_error, check_process, sleep, start_process, take_exit  # noqa: E402
 from services import ENDS, NODE_OPTIONS, Service, World, draw_id  # noqa: E402
 from situations import add_to, check, has_postgresql, list_undone  # noqa: E402
 
@@ -255,10 +255,12 @@ def the_database_server_is_killed_at_each_point_of_a_process(service, *_):
 
 
 @add_to(OF_EACH, when=lambda shop: not isinstance(shop, SqliteCaller))
-def a_process_with_too_many_positions_is_undone(shop, id):
+def a_process_with_too_many_positions_stops(shop, id):
     start_process(shop, id, *[sleep(untilMs=1)] * 1001)
-    view = check_process(shop, id, "ROLLED_BACK", None, ["unstart"])
-    assert len(view["journal"]) == 1000 and re.search("1,?000", view["reason"]), view["reason"]
+    view = await_error(shop, id, "1000 positions")
+    check((view["status"], len(view["journal"])), ("ACTIVE", 1000))
+    take_exit(shop, id, "finish", 1000)
+    check_process(shop, id, "COMMITTED", None, [])
 
 
 def main():

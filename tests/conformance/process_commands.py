@@ -152,6 +152,19 @@ def what_a_process_can_neither_use_nor_undo_is_flagged(shop, id):
 
 
 @add_to(ALONE, in_stacks=False)
+def a_harmless_signal_that_is_not_used_flags_nothing(shop, id):
+    start_process(shop, id, wait("nudge"), wait("approval"))
+    for value in "used", "unread":
+        signal_process(shop, id, "nudge", value)
+    signal_process(shop, id, "approval", "yes")
+    check_process(shop, id, "COMMITTED", ["used", "yes"])
+    write_rows(shop, make_signal(id, "nudge", "late"))
+    view = await_process(shop, id, lambda view: len(view["signals"]) == 4, "gets the late signal")
+    check(([signal["state"] for signal in view["signals"]], view.get("outcome")),
+          (["USED", "DISCARDED", "USED", "DISCARDED"], None))
+
+
+@add_to(ALONE, in_stacks=False)
 def a_process_sleeps_and_sees_its_timeouts(shop, id):
     began, uncaught = read_clock_ms(), draw_id()
     start_process(shop, id, sleep(ms=200), sleep(untilMs=began + 600), wait("paid", timeoutMs=100, catch=True), call("first"))

@@ -6,7 +6,7 @@ import re
 from points import ATTEMPTS, REQUESTS_MAX, Stoppable
 from processes import until
 from scripts import (
-    THROW,
+    GIVE_UP,
     await_process,
     await_waiting,
     call,
@@ -42,7 +42,7 @@ def name_request(request):
 
 
 class Process(Stoppable):
-    """Its first call has a step of its own and one in `stock`.  It then waits, calls again, and throws if it is to be undone."""
+    """Its first call has a step of its own and one in `stock`.  It then waits, calls again, and refuses if it is to be undone."""
 
     def __init__(self, shop, stock, stop):
         super().__init__(stop)
@@ -50,7 +50,7 @@ class Process(Stoppable):
 
     def start(self):
         first = call("first", step("book", self.booked_id), self.stock.make_call(step("hold", self.held_id)))
-        start_process(self.shop, self.id, first, wait("paid"), call("second"), *([THROW] if self.stop in UNDOING else []))
+        start_process(self.shop, self.id, first, wait("paid"), call("second"), *([GIVE_UP] if self.stop in UNDOING else []))
 
     def pay(self):
         self.shop.world.call("POST", "/process/signal", {"xid": self.id, "name": "paid", "value": "card", "id": "1"})

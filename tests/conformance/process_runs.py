@@ -1,4 +1,4 @@
-"""Situations with the runs of a process: its calls, its failures and undoing, stops, changed code and limits."""
+"""Situations with the runs of a process: its calls, its undoing, stops, changed code, messages, values and load."""
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -10,14 +10,16 @@ from processes import PATIENCE_S, until
 from proxy import Response, change_headers
 from scripts import (
     CALLBACK_PATH,
+    GIVE_UP,
     REFUSE,
     THROW,
+    await_error,
     await_process,
-    await_process_end,
     await_waiting,
     call,
+    call_step,
     cancel_process,
-    change_run,
+    change_callbacks,
     check_process,
     expire_calls,
     find_runs,
@@ -30,10 +32,12 @@ from scripts import (
     signal_process,
     sleep,
     start_process,
+    take_exit,
     wait,
 )
 from services import draw_id
-from situations import ALL, ALONE, FAIL, PAIRED, add_to, are_new, check, list_undone, step
+from situations import ALL, ALONE, PAIRED, add_to, are_new, check, list_undone, step
+from uplinks import CONNECTIONS
 
 RUN_S = 3  # after which a run begins no call
 FORBIDDEN = make_error(403, "FORBIDDEN", "the token may not do this")
@@ -75,13 +79,13 @@ def a_process_of_three_calls_needs_one_run_and_four_requests(shop, _):
 
 
 @add_to(ALONE)
-def a_process_that_throws_is_undone_in_reverse_order(shop, id):
+def a_process_that_refuses_is_undone_in_reverse_order(shop, id):
     start_process(shop, id, call("first", step("book", id), step("charge", id)), wait("paid"), call("second", step("hold", id)),
-                  THROW)
+                  GIVE_UP)
     signal_process(shop, id, "paid", "card")
     view = check_process(shop, id, "ROLLED_BACK", None, ["call:first", "book", "charge", "call:second", "hold", "cancel",
                                                          "refund:card", "refund:true", f"unbook:{id.upper()}", "unstart"])
-    assert "the process was told to throw" in view["reason"], view
+    assert "the process was told to refuse" in view["reason"], view
 
 
 @add_to(ALONE)
@@ -93,29 +97,6 @@ def a_process_sees_a_refusal_after_its_compensation(shop, id):
     check_process(shop, uncaught, "ROLLED_BACK", None, ["call:first", *list_undone(uncaught), "unstart"])
 
 
-@add_to(ALONE, in_stacks=False)
-def a_process_repeats_a_failed_call_up_to_its_limit(shop, id):
-    with shop.gateway.intercept(f"/work?{id}", lambda request: Response(500)):
-        start_process(shop, id, call("first", step("book", id), shop.make_call(query=f"?{id}"), catch=True))
-        start_process(shop, limited := draw_id(), call("first", FAIL, retryMs=1, catch=True), call("second"))
-        check_process(shop, id, "COMMITTED", ["done:first"], [*list_undone(id), "call:first", "book"])
-    view = check_process(shop, limited, "COMMITTED", ["failed", "done:second"], ["call:second"])
-    assert view["journal"][0]["message"] and not view["journal"][0].get("refused"), view
-
-
-@add_to(ALONE)
-def only_the_messages_of_its_steps_wait_for_the_end_of_a_process(shop, id):
-    outside = shop.world.outside
-    start_process(shop, id, call("first", step("send", id, url=f"{outside.url}/own/{id}")),
-                  call("second", step("book", id, send=f"{outside.url}/step/{id}")), wait("approval"))
-    await_waiting(shop, id, 2)
-    until(lambda: outside.find(f"/own/{id}"), "the call's own message arrives")
-    check(outside.find(f"/step/{id}"), [])
-    signal_process(shop, id, "approval", "yes")
-    check_process(shop, id, "COMMITTED", ["done:first", "done:second", "yes"])
-    until(lambda: outside.find(f"/step/{id}"), "the step's message arrives")
-
-
 @add_to(ALONE)
 def concurrent_runs_and_undos_of_a_process_have_one_effect(shop, id):
     def send_copies(request):
@@ -123,7 +104,7 @@ def concurrent_runs_and_undos_of_a_process_have_one_effect(shop, id):
             return list(pool.map(shop.gateway.forward, [request] * 3))[0]
 
     with shop.gateway.intercept(CALLBACK_PATH, send_copies, ALL):
-        start_process(shop, id, call("first", step("book", id)), wait("paid"), call("second"), THROW)
+        start_process(shop, id, call("first", step("book", id)), wait("paid"), call("second"), GIVE_UP)
         signal_process(shop, id, "paid", "card")
         check_process(shop, id, "ROLLED_BACK", None,
                       ["call:first", "book", "call:second", "refund:card", f"unbook:{id.upper()}", "unstart"])
@@ -236,7 +217,6 @@ def a_long_call_of_a_process_outlives_its_callback_and_ends_the_run(shop, id):
 
 @add_to(ALONE, in_stacks=False)
 def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
-    """The script is the function's code, so a callback with another script stands for a deployment."""
     def change_script(id, *script):
         return {"input": {"id": id, "script": script}}
 
@@ -251,8 +231,7 @@ def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
     with contextlib.ExitStack() as deployment:
         for id, change in zip(ids, changes, strict=True):
             await_waiting(shop, id, 2)
-            fields = change(id)
-            deployment.enter_context(intercept_runs(shop, id, lambda r, f=fields: shop.gateway.forward(change_run(r, **f))))
+            deployment.enter_context(change_callbacks(shop, id, **change(id)))
             signal_process(shop, id, "paid", "card")
         views = [await_process(shop, id, lambda view: view.get("error"), "stops") for id in ids]
     for view, cause in zip(views, ["1"] * 4 + ["renamed"], strict=True):
@@ -261,28 +240,94 @@ def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
         check_process(shop, id, "COMMITTED", ["done:first", "done:second", "card"], ["call:first", "call:second"])
 
 
+@add_to(ALONE)
+def the_message_of_a_step_leaves_when_its_call_commits(shop, id):
+    """All have the same key, so the last one shows that those of the refused call have not left."""
+    def list_events(name):
+        return [request.json()["event"] for request, _ in outside.find(f"/{name}/{id}")]
+
+    def send(name, **more):
+        return {"send": f"{outside.url}/{name}/{id}", **more}
+
+    outside = shop.world.outside
+    start_process(shop, id, call("first", step("book", id, **send("refused")), REFUSE, catch=True),
+                  call("first", step("book", id, **send("plain", unkeyed=True))),
+                  call_step("second", step("book", id, **send("keyed"))),
+                  call("second", step("send", id, url=f"{outside.url}/own/{id}")), wait("approval"))
+    until(lambda: list_events("own") and list_events("plain"), "the messages arrive while the process waits")
+    check([list_events(name) for name in ("refused", "plain", "keyed")], [[], ["book"], ["book"]])
+    cancel_process(shop, id)
+    check_process(shop, id, "ROLLED_BACK")
+    until(lambda: list_events("plain") == list_events("keyed") == list_undone(id), "the compensations' messages arrive")
+
+
 @add_to(ALONE, in_stacks=False)
-def a_process_that_reaches_a_limit_is_undone(shop, id):
-    """A real journal takes too long to fill; faults.py does that."""
-    def take_only_commit(request):
-        shop.uplink.forward(request.with_fields(wait=None))
-        return make_error(409, "LIMIT", "the journal is full")
-
-    with intercept_advance(shop, id, "wait", take_only_commit, ALL):
-        start_process(shop, id, call("first", step("book", id)), sleep(ms=1, swallow=True), call("second"))
-        view = check_process(shop, id, "ROLLED_BACK", None, ["call:first", *list_undone(id), "unstart"])
-    assert "the journal is full" in view["reason"], view
+def any_text_comes_back_to_a_process(shop, id):
+    """The second call's result also comes through the query."""
+    text = "the code is assent-sealed:1: \N{PACKAGE}"
+    with intercept_advance(shop, id, "end", lambda request: FORBIDDEN):
+        start_process(shop, id, wait("approval"), call("first", result=text), call("second", result=text))
+        signal_process(shop, id, "approval", text)
+        until(lambda: any(advance.get("end") for advance in list_advances(shop, id)), "the function returns")
+    expire_calls(shop, id)
+    check_process(shop, id, "COMMITTED", [text] * 3, ["call:first", "call:second"])
 
 
 @add_to(ALONE, in_stacks=False)
-def a_process_does_not_commit_with_too_large_a_result(shop, id):
-    start_process(shop, id, wait("approval"), wait("approval"))
-    for _ in range(2):
-        signal_process(shop, id, "approval", "x" * 40_000)
-    await_process(shop, id, lambda view: view.get("error") or view.get("reason"), "names its failure")
-    if read_process(shop, id)["status"] == "ACTIVE":
+def a_stored_field_that_the_type_lacks_stops_a_process_unless_it_is_removed(shop, id):
+    def add_field(op, name):
+        return change_callbacks(shop, id, op, input={"id": id, "script": script, name: 1})
+
+    script = [call("first"), wait("approval")]
+    with add_field("callback", "surplus"):
+        start_process(shop, id, *script)
+        check(await_error(shop, id, "surplus")["journal"], [])
+    with add_field("callback", "retired"):
+        await_waiting(shop, id, 1)
+    with add_field("compensate", "surplus"):
         cancel_process(shop, id)
-    check((await_process_end(shop, id)["status"], shop.read_events(id)), ("ROLLED_BACK", ["unstart"]))
+        await_error(shop, id, "the undo of the start", "surplus")
+    with add_field("compensate", "retired"):
+        check_process(shop, id, "ROLLED_BACK", None, ["call:first", "unstart"])
+
+
+@add_to(ALONE, in_stacks=False)
+def runs_without_a_connection_wait_in_the_cluster(shop, _):
+    def list_calls(id):
+        return [advance for advance in list_advances(shop, id) if advance.get("call")]
+
+    ids, released = [draw_id() for _ in range(CONNECTIONS + 1)], threading.Event()
+    with shop.world.open_hook(lambda: released.wait(PATIENCE_S), len(ids)) as hook:
+        try:
+            for id in ids:
+                start_process(shop, id, call("first", hook))
+            late = until(lambda: next((id for id in ids for _, response in find_runs(shop, id)
+                                       if response and response.status == 429), None), "a run is turned away")
+            check((list_calls(late), read_process(shop, late)["failures"]), ([], 0))
+        finally:
+            released.set()
+        for id in ids:
+            check_process(shop, id, "COMMITTED", ["done:first"], ["call:first"])
+    check([len(list_calls(id)) for id in ids], [1] * len(ids))
+
+
+@add_to(ALONE, in_stacks=False)
+def a_process_that_an_operator_has_finished_has_no_result(shop, id):
+    start_process(shop, id, call("first", step("hold", id)), wait("approval"))
+    await_waiting(shop, id, 1)
+    take_exit(shop, id, "finish", 1)
+    check_process(shop, id, "COMMITTED", None, ["call:first", "hold", "confirm"])
+    check(read_status(shop, id), ("COMMITTED", None, 1))
+
+
+@add_to(PAIRED, when=are_new)
+def the_undo_of_a_process_calls_the_step_of_another_service(shop, stock, id):
+    """Its first attempt fails after that step."""
+    with shop.gateway.intercept(f"/work?{id}", lambda request: Response(500)):
+        start_process(shop, id, GIVE_UP,
+                      undoActions=[stock.make_call(step("hold", held := draw_id())), shop.make_call(query=f"?{id}")])
+        check_process(shop, id, "ROLLED_BACK", None, ["unstart"])
+    until(lambda: sorted(stock.read_events(held)) == ["cancel", "confirm", "hold", "hold"], "one of the two steps stands")
 
 
 @add_to(PAIRED, when=are_new)

@@ -2,19 +2,23 @@
 import contextlib
 import dataclasses
 import json
-import re
 
 from processes import until
-from proxy import Response, change_headers
+from proxy import Response
 from services import ENDS, KEY
-from situations import ALL, check, sign
+from situations import ALL, check, replace_body, sign
 
 CALLBACK_PATH = "/assent/steps/assent-process"
-THROW, REFUSE = {"op": "throw"}, {"do": "refuse"}
+THROW, GIVE_UP, REFUSE = {"op": "throw"}, {"op": "refuse"}, {"do": "refuse"}
+WHO = {"by": "ann", "reason": "a test"}
 
 
 def call(name, *actions, **more):
     return {"op": "call", "name": name, "actions": actions, **more}
+
+
+def call_step(name, action, **more):
+    return {"op": "step", "name": name, "action": action, **more}
 
 
 def wait(name, **more):
@@ -25,8 +29,8 @@ def sleep(**limit):
     return {"op": "sleep", **limit}
 
 
-def make_start(id, *script):
-    return {"do": "start", "xid": id, "input": {"id": id, "script": script}}
+def make_start(id, *script, **more):
+    return {"do": "start", "xid": id, "input": {"id": id, "script": script, **more}}
 
 
 def make_signal(id, name, value, **more):
@@ -48,8 +52,8 @@ def send_command(shop, command):
     return response
 
 
-def start_process(shop, id, *script):
-    send_command(shop, make_start(id, *script))
+def start_process(shop, id, *script, **more):
+    send_command(shop, make_start(id, *script, **more))
 
 
 def signal_process(shop, id, name, value, **more):
@@ -83,6 +87,11 @@ def await_waiting(shop, id, position):
     return await_process(shop, id, is_waiting, f"waits at the position {position}")
 
 
+def await_error(shop, id, *words):
+    """Returns the first view whose error has these words."""
+    return await_process(shop, id, lambda view: all(word in view.get("error", "") for word in words), f"fails with {words}")
+
+
 def await_process_end(shop, id):
     return await_process(shop, id, lambda view: view["status"] in ENDS, "ends")
 
@@ -94,6 +103,19 @@ def check_process(shop, id, status, result=None, events=None):
     if events is not None:
         check(shop.read_events(id), events)
     return view
+
+
+def act_on_process(shop, id, action):
+    shop.world.call("POST", f"/transaction/{id}/act", {"act": action, **WHO})
+
+
+def take_exit(shop, id, exit, position):
+    """The cluster refuses it while an attempt is open."""
+    def post():
+        return shop.world.cluster.send("POST", f"/api/v1/process/{exit}", {"xid": id, "position": position, **WHO},
+                                       shop.world.namespace)[0] == 200
+
+    until(post, f"the cluster accepts {exit} for {id}")
 
 
 def is_callback(request, id, op="callback"):
@@ -119,11 +141,14 @@ def withhold_runs(shop, id):
 
 def change_run(request, **fields):
     """A copy of a callback with other members of its body, and a valid signature."""
-    body, time = json.dumps(request.json() | fields), re.search(r"\bt=(\d+)", request.headers["assent-signature"])[1]
-    names = "xid", "namespace", "encoding", "branch", "op", "token", "incarnation"
     key = sign(KEY, "assent-step", "assent-process", request.headers["assent-xid"])
-    digest = sign(key, time, "POST", CALLBACK_PATH, *(request.headers.get(f"assent-{name}", "") for name in names), body)
-    return change_headers(dataclasses.replace(request, body=body.encode()), {"assent-signature": f"t={time},v3={digest}"})
+    return replace_body(request, key, request.json() | fields)
+
+
+def change_callbacks(shop, id, op="callback", **fields):
+    """The script is the function's code, so callbacks with another input stand for a deployment."""
+    return shop.gateway.intercept(CALLBACK_PATH, lambda request: shop.gateway.forward(change_run(request, **fields)), ALL,
+                                  lambda request: is_callback(request, id, op))
 
 
 def intercept_advance(shop, id, member, handle, times=1):
