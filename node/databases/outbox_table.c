@@ -49,15 +49,19 @@
 #define CREATED_US                                                                                           \
     "{pg:(extract(epoch from created_at) * 1000000)::bigint|"                                                \
     "timestampdiff(microsecond, '1970-01-01', created_at)}"
-#define LACKS_MARK "url in ('" OUTBOX_SAGA_URL "', '" OUTBOX_START_URL "') and owner is null"
+#define IS_START   "url in ('" OUTBOX_SAGA_URL "', '" OUTBOX_START_URL "')"
+#define LACKS_MARK IS_START " and owner is null"
 #define OF_PROCESS "url like '" OUTBOX_PROCESS_PREFIX "%'"
 #define PROCESS_ID                                                                                           \
     "case when " OF_PROCESS " then substr(ordering_key, length('" OUTBOX_PROCESS_PREFIX "') + 1) end"
 #define OLDEST(state) "coalesce((select " AGE_MS " from " IN_ORDER state " order by position limit 1), 0)"
 #define COUNT(state)  "(select count(*) from " IN_ORDER state ")"
-#define SWEEP(state, after, detail)                                                                          \
-    "(select state, xid, position, " detail ", parent_branch, " PROCESS_ID                                   \
-    ", case when url = '" OUTBOX_START_URL "' then 1 end from " IN_ORDER state " and position > " after      \
+#define LACKS_START                                                                                          \
+    "case when " OF_PROCESS " and " AGE_MS " > 3600000 and not exists (select 1 " SAME_KEY                   \
+    "p.state in ('held', 'parked', 'waiting') and p.url = '" OUTBOX_START_URL "') then 1 end"
+#define SWEEP(state, after, detail, lacks_start)                                                             \
+    "(select state, xid, position, " detail ", parent_branch, " PROCESS_ID ", case when " IS_START           \
+    " then 1 end, " lacks_start " from " IN_ORDER state " and position > " after                             \
     " order by position limit {#3})"
 /* With a list of states, PostgreSQL may read all held rows of the key first. */
 #define HAS_EARLIER(state) "(select '1' " SAME_KEY "p.state = " state " and p.position < o.position limit 1)"
@@ -186,9 +190,9 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     [OUTBOX_FETCH] = {POSTGRESQL_FETCH, MARIADB_FETCH},
     [OUTBOX_MARK_AND_FETCH] = {MARK_ROWS POSTGRESQL_FETCH, MARK_ROWS MARIADB_FETCH},
     [OUTBOX_SWEEP] = {
-        SWEEP("'submitted'", "{#0}", "owner") " union all "
-        SWEEP("'waiting'", "{#1}", "parent") " union all "
-        SWEEP("'held'", "{#2}", "coalesce(" HAS_EARLIER("'parked'") ", " HAS_EARLIER("'waiting'") ")")},
+        SWEEP("'submitted'", "{#0}", "owner", "0") " union all "
+        SWEEP("'waiting'", "{#1}", "parent", LACKS_START) " union all "
+        SWEEP("'held'", "{#2}", "coalesce(" HAS_EARLIER("'parked'") ", " HAS_EARLIER("'waiting'") ")", "0")},
     [OUTBOX_COUNT] = {
         "select " COUNT("'ready'") ", " COUNT("'held'") ", " COUNT("'parked'") ", " COUNT("'waiting'") ", "
         "greatest(" OLDEST("'ready'") ", " OLDEST("'held'") ", " OLDEST("'parked'") ", "

@@ -89,7 +89,8 @@ enum outbox_sweep_column {
     SWEEP_DETAIL,
     SWEEP_PARENT_BRANCH,
     SWEEP_PROCESS,
-    SWEEP_IS_START
+    SWEEP_IS_START,   /* of a saga or a process */
+    SWEEP_LACKS_START /* it has waited for an hour, and the table has no start of its process */
 };
 enum outbox_list_column {
     LISTED_XID,

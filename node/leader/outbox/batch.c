@@ -24,6 +24,7 @@ struct entry {
     bool leads;        /* it is proposed and new, so that the next row of its key may name it */
     bool is_discarded; /* what is proposed is only the record of that */
     /* Of a row that starts a saga or a process. */
+    bool is_start;
     bool may_have_run;  /* see sm_outbox_may_have_run() */
     bool has_idle_mark; /* it is marked, and has started nothing so far */
 };
@@ -31,6 +32,7 @@ struct entry {
 struct relay_batch {
     uint32_t n;
     char error[OUTBOX_ERROR_BYTES]; /* why rows have to be submitted again */
+    bool is_stopped;                /* that concerns all further rows too */
     struct entry entries[];
 };
 
@@ -76,8 +78,17 @@ static void take_refusal(struct relay_table *t, const struct entry *entry, int c
         park_row(t, entry, error);
         return;
     }
+    /* The rows behind it may be what the open transactions wait for. */
+    if (code == ASSENT_QUOTA_EXCEEDED && entry->is_start) {
+        round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING)->removes_mark = entry->has_idle_mark;
+        t->released_max = RELAY_RELEASED_MIN;
+        return;
+    }
     postpone_row(t, entry);
-    if (code != ASSENT_TXN_NOT_FOUND && t->batch->error[0] == 0) /* else the row before it was refused */
+    if (code == ASSENT_TXN_NOT_FOUND) /* the row before it was refused */
+        return;
+    t->batch->is_stopped |= code != ASSENT_QUOTA_EXCEEDED;
+    if (t->batch->error[0] == 0)
         memcpy(t->batch->error, error, sizeof error);
 }
 
@@ -219,12 +230,14 @@ static void submit_process_row(struct relay_table *t, struct entry *entry, const
                                const struct entry *before, int64_t age_ms, struct sm_outbox_tree *tree,
                                struct codec_writer *command)
 {
-    const bool is_start = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_START_URL));
+    struct sm *sm = t->relay->node->sm;
+    const struct assent_bytes id = find_process_id(cells);
     if (before != NULL)
         t->more = true;
-    else if (!is_start &&
-             sm_outbox_awaits_process(t->relay->node->sm, &t->table.stored, find_process_id(cells)))
+    else if (!entry->is_start && sm_outbox_awaits_process(sm, &t->table.stored, id))
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING);
+    else if (!entry->is_start && sm_outbox_is_parent_replaced(sm, &t->table.stored, id, age_ms))
+        park_row(t, entry, "its process has passed its retention, and a later one has that id");
     else if (entry->may_have_run || !set_aside(t, entry, cells, NULL, age_ms, tree, command))
         (void)propose_row(t, entry, cells, NULL, command);
 }
@@ -254,13 +267,14 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
         const int64_t age_ms = strtoll(outbox_get_text(rows, batch->n, OUTBOX_AGE_MS), NULL, 10);
         const bool needs_mark = bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_SAGA_URL)) ||
                                 bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_START_URL));
+        entry->is_start = needs_mark;
         const struct assent_bytes process = find_process_id(cells);
         const bool is_known =
             sm_outbox_check_message(sm, &t->table.stored, process.size > 0 ? process : cells[OUTBOX_XID],
                                     0) != SM_MESSAGE_ABSENT;
         if (needs_mark && cells[OUTBOX_MARK].base != NULL)
             read_mark(t, entry, outbox_get_text(rows, batch->n, OUTBOX_MARK), age_ms, is_known);
-        if (batch->error[0] != 0)
+        if (batch->is_stopped)
             postpone_row(t, entry);
         else if (needs_mark && cells[OUTBOX_MARK].base == NULL)
             lacks_marks = true;

@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/text.h"
 #include "node/leader/outbox/relay_private.h"
+#include "node/leader/outbox/unread.h"
 #include "node/replica/context.h"
 
 struct outbox_lookup {
@@ -28,18 +30,18 @@ static void finish_lookup(struct outbox_lookup *lookup, struct assent_bytes resu
     free(lookup);
 }
 
-static void fail_lookup(struct outbox_lookup *lookup, int status)
+static void fail_lookup(struct outbox_lookup *lookup, int status, const char *why)
 {
     struct codec_writer w;
     codec_writer_init(&w);
-    result_refusal(&w, status, NULL);
+    result_refusal(&w, status, why);
     finish_lookup(lookup, codec_written(&w));
     codec_writer_close(&w);
 }
 
 static void cancel_lookup(struct relay_job *job)
 {
-    fail_lookup((struct outbox_lookup *)job, ASSENT_SHUTDOWN);
+    fail_lookup((struct outbox_lookup *)job, ASSENT_SHUTDOWN, NULL);
 }
 
 static void on_current(struct read_wait *wait, int status)
@@ -48,7 +50,7 @@ static void on_current(struct read_wait *wait, int status)
     struct node *node = lookup->node;
     struct codec_writer result;
     if (status != ASSENT_OK || !node_sm_enter(node)) {
-        fail_lookup(lookup, ASSENT_NO_LEADER);
+        fail_lookup(lookup, ASSENT_NO_LEADER, NULL);
         return;
     }
     codec_writer_init(&result);
@@ -80,22 +82,78 @@ static void on_row_read(void *data, const struct databases_answer *answer)
     read_gate_wait(lookup->node->reads, &lookup->read, on_current);
 }
 
+static struct outbox_lookup *create_lookup(struct node *node, struct assent_bytes query, outbox_lookup_cb cb,
+                                           void *data)
+{
+    struct outbox_lookup *lookup = malloc(sizeof *lookup + query.size);
+    if (lookup == NULL)
+        abort();
+    *lookup = (struct outbox_lookup){.job.cancel = cancel_lookup, .node = node, .cb = cb, .data = data};
+    lookup->size = query.size;
+    memcpy(lookup->query, query.base, query.size);
+    return lookup;
+}
+
+/* The row may have become a process after this node's state was confirmed. */
+static void on_start_awaited(void *data, int status, const char *why)
+{
+    struct outbox_lookup *lookup = data;
+    lookup->read.data = lookup;
+    if (status == ASSENT_OK)
+        read_gate_wait(lookup->node->reads, &lookup->read, on_current);
+    else
+        fail_lookup(lookup, status, why);
+}
+
+/* A failure is reported from the relay's timer, because `cb` must fire later. */
+static void report_failure(struct relay_job *job)
+{
+    struct outbox_lookup *lookup = (struct outbox_lookup *)job;
+    LIST_REMOVE(job, link);
+    fail_lookup(lookup, ASSENT_BUSY, lookup->error[0] != 0 ? lookup->error : NULL);
+}
+
+static struct outbox_lookup *look_for_start(struct node *node, struct assent_bytes query, outbox_lookup_cb cb,
+                                            void *data)
+{
+    struct command decoded;
+    struct outbox_lookup *lookup = create_lookup(node, query, cb, data);
+    const char *why = "";
+    int status = ASSENT_OK;
+    if (command_decode(&node->answers, query, true, true, &decoded, lookup->error, sizeof lookup->error) ==
+        ASSENT_OK)
+        status = outbox_await_start(node, &decoded, on_start_awaited, lookup, &why);
+    if (status == ASSENT_OK) {
+        free(lookup);
+        return NULL;
+    }
+    text_clean(lookup->error, sizeof lookup->error, bytes_of(why));
+    if (status != PROPOSAL_WAITS) {
+        lookup->job.resume = report_failure;
+        lookup->job.resume_ms = uv_now(node->loop);
+        LIST_INSERT_HEAD(&node->relay->jobs, &lookup->job, link);
+        relay_schedule(node->relay);
+    }
+    return lookup;
+}
+
 struct outbox_lookup *outbox_lookup_start(struct node *node, struct assent_bytes query, outbox_lookup_cb cb,
                                           void *data)
 {
     char xid[SM_OUTBOX_XID_BYTES + 1];
     struct sm_outbox stored;
     struct outbox_table table;
-    if (node->databases == NULL || node->relay->closed || !node_sm_enter(node))
+    if (node->databases == NULL || node->relay->closed)
+        return NULL;
+    if (command_type(query) == QUERY_PROCESS)
+        return look_for_start(node, query, cb, data);
+    if (!node_sm_enter(node))
         return NULL;
     const bool found = sm_outbox_find_queried(node->sm, query, &stored, xid);
     node_sm_leave(node);
-    struct outbox_lookup *lookup = found ? malloc(sizeof *lookup + query.size) : NULL;
-    if (lookup == NULL)
+    if (!found)
         return NULL;
-    *lookup = (struct outbox_lookup){.job.cancel = cancel_lookup, .node = node, .cb = cb, .data = data};
-    lookup->size = query.size;
-    memcpy(lookup->query, query.base, query.size);
+    struct outbox_lookup *lookup = create_lookup(node, query, cb, data);
     outbox_table_init(&table, &stored);
     const struct assent_bytes arg = bytes_of(xid);
     lookup->job.request =

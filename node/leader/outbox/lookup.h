@@ -6,7 +6,9 @@
  *     there is no row, and still no message           ROLLED_BACK
  *
  * A library returns the xid only after its INSERT, and a row is deleted only after its message is in the
- * state.  So a row that is neither visible nor locked will never be delivered. */
+ * state.  So a row that is neither visible nor locked will never be delivered.
+ *
+ * The query for a process that the state lacks waits for the row of its start instead (unread.h). */
 #ifndef NODE_LEADER_OUTBOX_LOOKUP_H
 #define NODE_LEADER_OUTBOX_LOOKUP_H
 

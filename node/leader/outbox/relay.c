@@ -200,6 +200,7 @@ struct relay_table *relay_start_table(struct relay *relay, const struct sm_outbo
         abort();
     t->relay = relay;
     t->marked = true;
+    t->released_max = RELAY_SWEEP_ROWS;
     t->peek_rows = t->fetch_rows = RELAY_BATCH_ROWS;
     outbox_table_init(&t->table, stored);
     LIST_INSERT_HEAD(&relay->tables, t, link);

@@ -16,7 +16,10 @@
  * mark.  statemachine/outbox.h says what a mark proves.
  *
  * The rows of a process have its id in their key, and all stay until it has ended.  The one that starts it is
- * marked like a saga's.  The others wait for that start, which may come later or from another table.
+ * marked like a saga's.  The others wait for that start, which may come later or from another table.  The
+ * state cannot tell that from a process that has passed its retention, so they are parked after an hour.
+ *
+ * A start that a quota refuses waits too, so that it holds only the rows of its own key.
  *
  *     relay.c    which tables are drained, and when
  *     round.c    one round on one table

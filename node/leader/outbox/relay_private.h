@@ -13,6 +13,10 @@
 /* A row above this is parked unread.  Two of them in base64 must fit ROWS_BYTES_MAX. */
 #define RELAY_BATCH_BYTES (ASSENT_PAYLOAD_BYTES_MAX + 256u * 1024)
 
+/* After a quota has refused a start, a sweep makes so many waiting ones ready, and each further sweep twice as
+ * many. */
+static constexpr uint32_t RELAY_RELEASED_MIN = 8;
+
 #define RELAY_FOREIGN_ERROR                                                                                  \
     "another cluster, or a restored copy of this one, drains the table; `assentctl outbox claim` takes it"
 
@@ -78,6 +82,7 @@ struct relay_table {
     struct resource_call adoption;     /* of a found one */
     int64_t swept[RELAY_SWEPT_STATES]; /* the positions after which the sweep goes on */
     uint32_t quick_passes;             /* over the submitted rows, before the sweep slows down again */
+    uint32_t released_max;             /* see RELAY_RELEASED_MIN */
     uint32_t outrun_rows;              /* on its last page, whose messages ended after `ended_us` */
     /* By sm_time_us(): when the changes were last written, and up to when the sweep counts messages as ended.
      * That stays while it goes on, so it deletes no row after it has kept an earlier one of the same key. */

@@ -17,9 +17,11 @@
 #include <sys/param.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/text.h"
 #include "node/replica/context.h"
 #include "statemachine/move.h"
+#include "statemachine/quota.h"
 
 #define COUNT_MS       5000u
 #define SWEEP_MS       50u /* after a sweep that has kept more than a few rows */
@@ -29,6 +31,8 @@
 #define QUICK_PASSES   2u /* the one under way may be too old to delete a row */
 #define PEEK_ROWS_MIN  8u
 #define NUMBER_BYTES   24
+
+#define LOST_PROCESS_ERROR "its process has passed its retention, or has not been started within an hour"
 
 enum { PEEK_LACKS_MARK = 4 };
 
@@ -325,26 +329,80 @@ static void delete_delivered(struct relay_table *t)
             c->to = OUTBOX_DELETED;
 }
 
+/* What one page of the sweep has found out. */
+struct sweep {
+    struct sm_outbox_tree tree;
+    uint32_t starts; /* that wait for nothing but a quota */
+    bool has_quota;  /* it admits a transaction; known from the first of those on */
+};
+
+static bool has_quota_left(const struct relay_table *t)
+{
+    struct node *node = t->relay->node;
+    const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(t->table.stored.ns)};
+    struct codec_writer begin;
+    char why[OUTBOX_ERROR_BYTES];
+    codec_writer_init(&begin);
+    command_begin(&begin, COMMAND_TXN_BEGIN, &session, 0);
+    const int status =
+        sm_check_quota(node->sm, codec_written(&begin), node_elapsed_us(node), why, sizeof why);
+    codec_writer_close(&begin);
+    return status == ASSENT_OK;
+}
+
+static bool may_release_start(const struct relay_table *t, struct sweep *sweep)
+{
+    if (sweep->starts++ == 0)
+        sweep->has_quota = has_quota_left(t);
+    return sweep->has_quota && sweep->starts <= t->released_max;
+}
+
+/* Could a table of the namespace have a start that the leader has not read yet? */
+static bool has_unread_rows(const struct relay_table *t)
+{
+    const struct relay_table *other;
+    LIST_FOREACH (other, &t->relay->tables, link)
+        if (strcmp(other->table.stored.ns, t->table.stored.ns) == 0 &&
+            (!other->has_counts || other->rows[OUTBOX_READY] > RELAY_BATCH_ROWS || other->error[0] != 0))
+            return true;
+    return false;
+}
+
+static enum outbox_state choose_after_waiting(struct relay_table *t, const struct databases_answer *answer,
+                                              uint32_t row, struct sweep *sweep)
+{
+    struct sm *sm = t->relay->node->sm;
+    const struct sm_outbox *stored = &t->table.stored;
+    const char *xid = outbox_get_text(answer, row, SWEEP_DETAIL);
+    const struct assent_bytes parent = *xid != 0 ? bytes_of(xid) : (struct assent_bytes){NULL, 0};
+    const struct assent_bytes branch = bytes_of(outbox_get_text(answer, row, SWEEP_PARENT_BRANCH));
+    const struct assent_bytes process = bytes_of(outbox_get_text(answer, row, SWEEP_PROCESS));
+    const bool is_start = *outbox_get_text(answer, row, SWEEP_IS_START) != 0;
+    if (!is_start && sm_outbox_awaits_process(sm, stored, process)) {
+        const bool is_lost = *outbox_get_text(answer, row, SWEEP_LACKS_START) != 0 && !has_unread_rows(t) &&
+                             sm_outbox_check_message(sm, stored, process, 0) == SM_MESSAGE_ABSENT;
+        return is_lost ? OUTBOX_PARKED : OUTBOX_WAITING;
+    }
+    const enum sm_outbox_parent found = sm_outbox_check_parent(sm, stored, parent, branch, &sweep->tree);
+    if (found == SM_PARENT_OPEN || (found == SM_PARENT_COMMITTED && is_start && !may_release_start(t, sweep)))
+        return OUTBOX_WAITING;
+    return OUTBOX_READY;
+}
+
 /* Returns `state` if the row stays as it is. */
 static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_state state,
                                            const struct databases_answer *answer, uint32_t row,
-                                           struct sm_outbox_tree *tree)
+                                           struct sweep *sweep)
 {
     const char *xid = outbox_get_text(answer, row, SWEEP_XID);
     const char *detail = outbox_get_text(answer, row, SWEEP_DETAIL);
-    const struct assent_bytes branch = bytes_of(outbox_get_text(answer, row, SWEEP_PARENT_BRANCH));
     struct sm *sm = t->relay->node->sm;
     const struct sm_outbox *stored = &t->table.stored;
     if (state == OUTBOX_HELD)
         return *detail != 0 ? state : OUTBOX_READY;
-    const struct assent_bytes parent = *detail != 0 ? bytes_of(detail) : (struct assent_bytes){NULL, 0};
-    const struct assent_bytes process = bytes_of(outbox_get_text(answer, row, SWEEP_PROCESS));
-    const bool follows_start = strcmp(outbox_get_text(answer, row, SWEEP_IS_START), "1") != 0;
-    if (state == OUTBOX_WAITING && follows_start && sm_outbox_awaits_process(sm, stored, process))
-        return state;
     if (state == OUTBOX_WAITING)
-        return sm_outbox_check_parent(sm, stored, parent, branch, tree) == SM_PARENT_OPEN ? state
-                                                                                          : OUTBOX_READY;
+        return choose_after_waiting(t, answer, row, sweep);
+    const struct assent_bytes process = bytes_of(outbox_get_text(answer, row, SWEEP_PROCESS));
     if (strcmp(detail, stored->owner) != 0) {
         t->claimed = false; /* somebody else has worked on the table */
         return state;
@@ -369,7 +427,7 @@ static bool sweep_state(struct relay_table *t, const struct databases_answer *an
 {
     const enum outbox_state state = swept_states[which];
     const bool is_full = count_swept(answer, state) == RELAY_SWEEP_ROWS;
-    struct sm_outbox_tree tree = {0};
+    struct sweep sweep = {};
     if (state == OUTBOX_SUBMITTED && t->swept[which] == 0) {
         t->ended_us = is_full && t->n_changes > 0 ? t->written_us : sm_time_us(t->relay->node->sm);
         if (!is_full)
@@ -378,14 +436,19 @@ static bool sweep_state(struct relay_table *t, const struct databases_answer *an
     for (uint32_t row = 0; row < answer->rows; row++) {
         if (strcmp(outbox_get_text(answer, row, SWEEP_STATE), outbox_state_name(state)) != 0)
             continue;
-        const enum outbox_state next = choose_next_state(t, state, answer, row, &tree);
+        const enum outbox_state next = choose_next_state(t, state, answer, row, &sweep);
         const int64_t position = strtoll(outbox_get_text(answer, row, SWEEP_POSITION), NULL, 10);
-        if (next != state)
-            (void)round_add_change(t, outbox_get_text(answer, row, SWEEP_XID), state, next);
+        const char *xid = outbox_get_text(answer, row, SWEEP_XID);
+        if (next == OUTBOX_PARKED)
+            round_park(t, xid, LOST_PROCESS_ERROR)->from = state;
+        else if (next != state)
+            (void)round_add_change(t, xid, state, next);
         if (next == OUTBOX_READY)
             t->floor.position = MIN(t->floor.position, position);
         t->swept[which] = MAX(t->swept[which], position);
     }
+    if (sweep.has_quota)
+        t->released_max = MIN(2 * t->released_max, RELAY_SWEEP_ROWS);
     if (!is_full)
         t->swept[which] = 0;
     return is_full;

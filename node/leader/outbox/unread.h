@@ -18,4 +18,13 @@
 /* The check, for commands whose first field is the xid. */
 int outbox_await_row(struct proposal *p);
 
+/* ASSENT_OK: the state has the process, or will have it once it is current, or there is none.  `why` is
+ * borrowed until return, and may be NULL. */
+typedef void (*outbox_wait_cb)(void *data, int status, const char *why);
+
+/* The same wait on any node, for a QUERY_PROCESS.  With PROPOSAL_WAITS, `cb` fires once, later.  Any other
+ * status is the result, and may set `why`.  Call it outside node_sm_enter(). */
+int outbox_await_start(struct node *node, const struct command *query, outbox_wait_cb cb, void *data,
+                       const char **why);
+
 #endif /* NODE_LEADER_OUTBOX_UNREAD_H */

@@ -92,6 +92,41 @@ def check_process_rows(w):
     w.run("delete from assent_outbox;")
 
 
+def check_unread_start(w):
+    w.database.execute(insert_process(w, "start", "unread"))  # nobody notifies the leader
+    status, text = w.cluster.nodes[0].request("GET", "/api/v1/process/unread")
+    assert status == 200 or "BUSY" in text, text
+    assert "TXN_NOT_FOUND" in w.cluster.nodes[0].request("GET", "/api/v1/process/unknown")[1]
+    w.run(insert_process(w, "start", "invalid", signingKey="short"))
+    w.await_states(submitted=1, parked=1)
+    assert "its outbox row is parked" in w.cluster.nodes[0].request("GET", "/api/v1/process/invalid")[1]
+    w.run("delete from assent_outbox where state = 'parked';")
+    end_process(w, "unread")
+    w.await_states()
+
+
+def check_late_signals(w):
+    """An old signal neither waits for ever nor reaches a later process."""
+    def backdate(process, days):
+        return (f"update assent_outbox set created_at = created_at - interval '{days}' day "
+                f"where ordering_key = 'process:{process}';")
+
+    w.run(insert_process(w, "signal", "forgotten"), insert_process(w, "signal", "slow", value=1),
+          insert_process(w, "start", "slow"))
+    w.await_states(submitted=2, waiting=1)
+    w.run(backdate("forgotten", 1))
+    w.await_states(submitted=2, parked=1)
+    w.run(insert_process(w, "start", "forgotten"), "begin;", insert_process(w, "signal", "slow", value=2),
+          backdate("slow", 5), "commit;")
+    w.await_states(submitted=3, parked=2)
+    assert all("has passed its retention" in row["lastError"] for row in w.list_rows().values())
+    assert (read_signals(w, "forgotten"), read_signals(w, "slow")) == ([], [1])
+    w.run("delete from assent_outbox where state = 'parked';")
+    end_process(w, "forgotten")
+    end_process(w, "slow", 1)
+    w.await_states()
+
+
 def check_restored_processes(w):
     """A start that may have run is in doubt, and each signal is there once."""
     backup = w.cluster.folder / "processes"
@@ -135,14 +170,22 @@ def check_reused_xid(w):
 
 
 def check_quota(w):
-    """A row that is refused for now loses its mark, so it may wait for any time."""
-    w.cluster.call("POST", "/transaction/begin", {"xid": "occupant", "timeoutMs": 0})
+    """A refused start waits without its mark, for any time, and holds only the rows of its own key."""
+    w.run(insert_process(w, "start", "occupant"))
+    w.await_states(submitted=1)
     w.cluster.ctl("quota", "set", "openTransactions=1", check=True)
-    w.run(insert_saga(w, "late"), insert_saga(w, "later"))
-    w.await_error("quota")
-    until(lambda: read_row(w, "late") == read_row(w, "later") == "ready", "the marks are removed")
+    w.run("begin;", insert_saga(w, "late"), insert_saga(w, "later"),
+          *(insert_process(w, "start", f"queued{i}") for i in range(20)),
+          insert_process(w, "signal", "occupant", value=1), w.insert("/news", 1), "commit;")
+    w.expect("/news", 1)
+    w.await_states(submitted=2, waiting=22)
+    assert read_row(w, "late") == read_row(w, "later") == "waiting"
+    end_process(w, "occupant", 1)
+    w.await_states(submitted=1, waiting=21)
     w.cluster.ctl("quota", "remove", check=True)
-    w.cluster.call("POST", "/transaction/rollback", {"xid": "occupant"})
+    w.await_states(submitted=22)
+    for i in range(20):
+        end_process(w, f"queued{i}")
     await_charge(w, "late")
     await_charge(w, "later")
     end_sagas(w)
@@ -236,8 +279,8 @@ def check_move(w):
     w.cluster = source
 
 
-CHECKS = [check_process_rows, check_restored_processes, check_reused_xid, check_quota, check_restore,
-          check_waiting_sagas, check_move]
+CHECKS = [check_process_rows, check_unread_start, check_late_signals, check_restored_processes, check_reused_xid,
+          check_quota, check_restore, check_waiting_sagas, check_move]
 
 
 def main(build, kind, *names):
