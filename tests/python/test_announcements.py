@@ -25,6 +25,7 @@ import assent
 import assent.fastapi
 import assent.testing
 from assent._base.blocking import run
+from assent._steps.callbacks import run_callback
 
 shop, stock, queries = test_deciding_callers.shop, test_deciding_callers.stock, test_deciding_callers.queries
 SYNCHRONOUS = ["fastapi-psycopg-postgresql"]
@@ -239,7 +240,7 @@ def test_a_result_is_stored_in_the_row_if_that_can_take_it(shop, proxy, has_colu
     assert ("transaction/branch/change" in dict(proxy.seen)) != has_column
     body = json.dumps({"payload": execution.payload, "resultKind": "NONE", "result": None}).encode()
     with contextlib.nullcontext() if has_column else pytest.raises(assent.Error, match="BUSY"):
-        run(steps._run_callback(execution.declaration, dataclasses.replace(execution.call, op="cancel", body=body)))
+        run(run_callback(steps, execution.declaration, dataclasses.replace(execution.call, op="cancel", body=body)))
     assert results == [{"name": "张" * 20_000, "rate": 0.1}] * has_column
 
 

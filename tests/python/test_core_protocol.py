@@ -26,8 +26,9 @@ import assent.testing
 from assent._base import call as _call
 from assent._base.keys import derive_sender_key
 from assent._services.propagation import format_query, sign, verify_query
+from assent._base.keys import derive_key
 from assent._steps import maintenance as _maintenance
-from assent._steps.steps import derive_key
+from assent._steps.serving import verify_call
 
 shop, stock = test_deciding_callers.shop, test_deciding_callers.stock
 VECTORS = (servers.SOURCES / "docs/reference/core-protocol.md").read_text().partition("## Test vectors")[2]
@@ -40,9 +41,9 @@ def test_the_vector_of_a_callback(monkeypatch):
     headers, body = dict(re.findall(r"    (Assent-\S+): (\S+)", VECTORS)), re.search(r"    (\{.*)", VECTORS)[1].encode()
     monkeypatch.setattr(_call.time, "time", lambda: 1_800_000_000)
     steps = assent.Steps(None, url="http://stock", key=VECTOR_KEY)
-    assert steps._verify(NAME, assent.Request("POST", "/rewritten", headers, body)).xid == XID
+    assert verify_call(steps, NAME, assent.Request("POST", "/rewritten", headers, body)).xid == XID
     with pytest.raises(assent.Refused):
-        steps._verify(NAME, assent.Request("POST", "/rewritten", headers, body + b" "))
+        verify_call(steps, NAME, assent.Request("POST", "/rewritten", headers, body + b" "))
 
 
 def test_the_vectors_of_a_query_and_a_message():

@@ -24,7 +24,7 @@ import assent.django
 import assent.fastapi
 import assent.testing
 from assent._steps.callers import Caller
-from assent._steps.steps import Steps
+from assent._steps import serving
 
 SESSIONS = ["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb", "fastapi-sqlite3-sqlite"]
 DJANGO = ["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb", "wsgi-sqlite3-sqlite"]
@@ -119,14 +119,14 @@ def shop(request, assent_node, stock, proxy):
 @pytest.fixture
 def queries(monkeypatch):
     """The status of each response to the cluster's query."""
-    statuses, respond = [], Steps._respond
+    statuses, respond = [], serving.respond
 
     async def record(steps, name, request):
         response = await respond(steps, name, request)
         statuses.extend([response[0]] * (name == "assent-caller"))
         return response
 
-    monkeypatch.setattr(Steps, "_respond", record)
+    monkeypatch.setattr(serving, "respond", record)
     return statuses
 
 

@@ -30,7 +30,7 @@ import assent.requests
 from assent._base.blocking import run
 from assent._databases.tables import TABLES_HEADER
 from assent._services import joined as _joined
-from assent._steps.steps import DONE
+from assent._steps.serving import DONE
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
 CHALLENGE = {"WWW-Authenticate": 'Digest realm="bank", nonce="1", qop="auth"'}

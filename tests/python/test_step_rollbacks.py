@@ -11,7 +11,7 @@ from test_propagation import KEY, create_http
 from test_steps import expect_finding, for_kinds
 
 import assent
-from assent._transactions import transaction as _transaction
+from assent._transactions import parent as _parent
 
 shop, client = test_steps.shop, test_steps.client
 
@@ -38,7 +38,7 @@ def test_a_block_that_has_called_a_service_compensates_before_it_ends(shop, clie
         except KeyError as error:
             seen.append((shop.read(), "not been compensated yet" in str(getattr(error, "__notes__", ""))))
 
-    monkeypatch.setattr(_transaction, "CALLBACK_SECONDS", 0.3 if other_status == 503 else 60)
+    monkeypatch.setattr(_parent, "CALLBACK_SECONDS", 0.3 if other_status == 503 else 60)
     seen, balances, statuses = [], [], [other_status]
     step = {"branch": "other", "step": "other", "signingKey": "k" * 32}
     with servers.serve(decline) as url, create_http(url) as http:

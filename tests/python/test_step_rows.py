@@ -15,7 +15,7 @@ from test_steps import KINDS, expect_finding, finish, for_kinds
 
 import assent
 from assent._databases import postgresql as _postgresql
-from assent._transactions import transaction as _transaction
+from assent._transactions import parent as _parent
 
 client, shop = test_steps.client, test_steps.shop
 
@@ -162,7 +162,7 @@ def test_a_view_that_holds_the_row_of_its_confirm_leaves_it_to_the_cluster(shop,
             shop.tcc(10, account=shop.account)
             DjangoAccount.objects.using("steps").select_for_update().get(id=shop.account)
 
-    monkeypatch.setattr(_transaction, "CALLBACK_SECONDS", 0)
+    monkeypatch.setattr(_parent, "CALLBACK_SECONDS", 0)
     monkeypatch.setattr(_postgresql, "GRACE_SECONDS", 0.5)
     blocks = []
     assert shop.send(order).status_code == 200

@@ -15,7 +15,7 @@ from ._processes.run import AsyncRun, CallFailed, Run, SignalTimeout
 from ._protocol.state import State
 from ._steps.steps import Steps, get_step_id
 from ._transactions.client import AsyncClient, Branch, Client, Step, VectorStamp
-from ._transactions.transaction import AsyncTransaction, Transaction
+from ._transactions.handles import AsyncTransaction, Transaction
 
 __version__ = "0.8.0"
 

@@ -35,8 +35,8 @@ from ._processes.process import Decorator, declare_process
 from ._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, record_exception
 from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from ._services.votes import VOTE_HEADERS
+from ._steps import serving as _serving
 from ._steps.declaration import CALLER, PROBE, Options
-from ._steps.steps import BODY_BYTES_MAX, PATH
 
 __all__ = ["JoinMiddleware", "participant", "process", "read_request", "saga_step", "tcc_step"]
 
@@ -273,10 +273,10 @@ class JoinMiddleware:
     def __call__(self, request: HttpRequest) -> Any:
         if self._has_url:
             _get_steps()._maintenance.start(self._client._transport)
-        found = PATH.search(request.path_info) if self._has_url else None
+        found = _serving.PATH.search(request.path_info) if self._has_url else None
         if found and (self._steps or found[1] in (CALLER, PROBE)):
-            body = request.read(BODY_BYTES_MAX)  # a journal may exceed DATA_UPLOAD_MAX_MEMORY_SIZE
-            answer = run(_get_steps()._respond(found[1], _convert_request(request, body)))
+            body = request.read(_serving.BODY_BYTES_MAX)  # a journal may exceed DATA_UPLOAD_MAX_MEMORY_SIZE
+            answer = run(_serving.respond(_get_steps(), found[1], _convert_request(request, body)))
             return HttpResponse(answer.body, status=answer.status, headers=answer.list_headers())
         if is_joined_already(request.META, request.headers):
             return self._get_response(request)

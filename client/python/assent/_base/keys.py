@@ -24,6 +24,10 @@ def find_keys(key: Key | None) -> list[bytes]:
     return read_keys(key) if key is not None or read_default_key() else []
 
 
+def derive_key(key: bytes, name: str, branch: str) -> str:
+    return hmac.digest(key, f"assent-step\n{name}\n{branch}".encode(errors="replace"), "sha256").hex()
+
+
 def derive_sender_key(key: bytes, xid: str) -> str:
     """The key with which the cluster signs the calls of one message or saga."""
     return hmac.digest(key, f"assent-sender\n{xid}".encode(errors="replace"), "sha256").hex()

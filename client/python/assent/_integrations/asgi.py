@@ -27,7 +27,8 @@ from .._errors import Refused
 from .._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, record_exception
 from .._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from .._services.votes import VOTE_HEADERS
-from .._steps.steps import BODY_BYTES_MAX, PATH, Steps
+from .._steps import serving
+from .._steps.steps import Steps
 from .._transactions.client import AsyncClient, Client
 
 CALLBACK_THREADS = 40
@@ -199,8 +200,8 @@ class JoinMiddleware:
         is_joined = is_joined_already(scope, headers)
         current.set(RequestScope())
         try:
-            if self._steps is not None and (found := PATH.search(scope["path"])):
-                if self._steps._is_for_mounted(scope["path"][: found.start()], found[1]):
+            if self._steps is not None and (found := serving.PATH.search(scope["path"])):
+                if serving.is_for_mounted(self._steps, scope["path"][: found.start()], found[1]):
                     await self._app(scope, receive, send)
                 else:
                     await self._serve_callback(scope, receive, send, self._steps, found[1])
@@ -238,16 +239,16 @@ class JoinMiddleware:
 
     async def _serve_callback(self, scope: Scope, receive: Receive, send: Send, steps: Steps, name: str) -> None:
         body, has_more = bytearray(), True
-        while has_more and len(body) <= BODY_BYTES_MAX:  # the signature of a shortened body does not match
+        while has_more and len(body) <= serving.BODY_BYTES_MAX:  # the signature of a shortened body does not match
             message = await receive()
             body += message.get("body", b"")
             has_more = message.get("more_body", False)
         request = read_request(scope, bytes(body))
-        if steps._is_async(name, request.body):
-            answer = await steps._respond(name, request)
+        if serving.is_async_call(steps, name, request.body):
+            answer = await serving.respond(steps, name, request)
         else:  # all threads of the shared limiter may be waiting for this callback
             self._limiter = self._limiter or anyio.CapacityLimiter(CALLBACK_THREADS)
-            respond = functools.partial(steps._respond, name, request)
+            respond = functools.partial(serving.respond, steps, name, request)
             answer = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=self._limiter)
         await Response(answer.body, answer.status, answer.list_headers())(scope, receive, send)
 

@@ -14,7 +14,7 @@ from .._protocol.requests import format_reason
 from .._protocol.state import State
 from .._protocol.transport import Transport
 from .._steps.callers import Caller
-from .._steps.steps import summarize_error
+from .._steps.failures import summarize_error
 from .._transactions.decided import DecidedTransaction
 from .._transactions.root import FailedStep
 

@@ -13,6 +13,7 @@ from .._base.blocking import run
 from .._base.harness import harness
 from .._base.integrations import install_integrations, list_integrations
 from .._base.json import encode, name_fields
+from .._base.keys import derive_key
 from .._base.scope import current
 from .._errors import Error
 from .._outbox.message import Message, check_fields
@@ -22,7 +23,7 @@ from .._protocol.state import Poll, limit_wait_ms
 from .._protocol.transport import quote
 from .._steps import values as _values
 from .._steps.declaration import PROCESS
-from .._steps.steps import Steps, derive_key
+from .._steps.steps import Steps
 from .._transactions.client import AsyncClient, BaseClient, Client
 from .declaration import ProcessDeclaration, Signal
 from .run import AsyncRun, Run

@@ -21,7 +21,8 @@ from .._protocol.requests import format_reason
 from .._protocol.transport import Transport
 from .._steps import values as _values
 from .._steps.declaration import MARK, Function, check_name
-from .._steps.steps import ADVANCE, Steps
+from .._steps.serving import ADVANCE
+from .._steps.steps import Steps
 from .._transactions.decided import run_caller
 from .call import CallTransaction, describe_error
 from .declaration import ProcessDeclaration, Signal

@@ -9,6 +9,7 @@ from .._base.call import Call
 from .._base.scope import enter_scope
 from .._errors import Error
 from .._protocol.transport import Transport
+from .._steps.callbacks import run_callback
 from .._steps.steps import Steps
 from .declaration import VALUE, ProcessDeclaration
 from .run import AsyncRun, Run
@@ -33,4 +34,4 @@ class ProcessService:
             raise Error("NOT_FOUND", f"the process {self.declaration.name} no longer declares the undo of {what}")
         arguments = dict(body.get("input") or {}) | ({} if signal is None else {VALUE: body.get(VALUE)})
         payload = json.dumps({**(body.get("context") or {}), "arguments": arguments}).encode()
-        await self.steps._run_callback(undo, dataclasses.replace(call, op="cancel", body=payload))
+        await run_callback(self.steps, undo, dataclasses.replace(call, op="cancel", body=payload))

@@ -26,9 +26,10 @@ from .._protocol.transport import quote
 from .._transactions.client import AsyncClient, Client
 from .._transactions.deferred import DeferredTransaction
 from .._transactions.global_block import run_global
+from .._transactions.handles import AsyncTransaction, Transaction
 from .._transactions.lock_waits import LockWatch
 from .._transactions.root import Invitation
-from .._transactions.transaction import AsyncTransaction, BaseTransaction, Transaction
+from .._transactions.transaction import BaseTransaction
 from .propagation import (
     ANNOUNCED_HEADER,
     BEGUN_HEADER,

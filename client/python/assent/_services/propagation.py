@@ -9,10 +9,10 @@ from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlencode,
 
 from .._base.call import Request, list_targets
 from .._base.json import Encoded
+from .._base.keys import derive_key
 from .._base.scope import warn_once
 from .._errors import Refused
 from .._steps.declaration import CALLER
-from .._steps.steps import derive_key
 from .._transactions.root import LABELS, TIMEOUT_MS_MAX, Invitation, Query
 
 TRANSACTION_HEADER = "Assent-Transaction"

@@ -6,6 +6,7 @@ from typing import Any
 
 from .._base.call import Call
 from .._base.json import Encoded
+from .._base.keys import derive_key
 from .._base.scope import StepScope, enter_scope
 from .._databases.database import ENDED, Database, read_error_code, suppress_codes
 from .._databases.mysql import ER_UNUSABLE
@@ -15,9 +16,10 @@ from .._errors import Error
 from .._participants.guarded_block import ABORTED, create_missing_table, run_alone
 from .._protocol.transport import Transport
 from .._transactions.root import Query
+from .callbacks import HAS_RESULT, query_caller
 from .declaration import CALLER
 from .locations import Location, Locations, create_location, explain_denial, read_location, write_location
-from .steps import HAS_RESULT, Steps, derive_key
+from .steps import Steps
 from .values import Mismatch, store
 
 Hook = Callable[[], Coroutine[Any, Any, None]]
@@ -261,4 +263,4 @@ class Caller:
 
     async def query_row(self) -> bool:
         """As the cluster would, once the local transaction has ended."""
-        return await self.steps._query_caller(self._call, self.payload) is not None
+        return await query_caller(self.steps, self._call, self.payload) is not None

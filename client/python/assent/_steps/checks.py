@@ -17,7 +17,7 @@ from .._errors import Error
 from .._transactions.decided import DecidedTransaction, simulation
 from .._transactions.offline import TrialPart
 from .._transactions.transaction import BaseTransaction, Role
-from .steps import Execution
+from .execution import Execution
 
 REFUSAL = "a refused decision"
 SERVICE = "check_steps() cannot include another service, a branch or a lock: use a mock in mock_services()"

@@ -14,7 +14,8 @@ from typing import Any
 from .._base.blocking import run
 from .._base.call import Request
 from .._base.harness import harness
-from .._steps.steps import Answer, Steps, all_steps
+from .._steps.serving import Answer, is_async_call, respond
+from .._steps.steps import Steps, all_steps
 
 PATH = re.compile(r"/([0-9a-f]+)/assent/steps/([^/]*)")
 POLL_SECONDS = 0.01
@@ -61,10 +62,10 @@ class CallbackServer(socketserver.ThreadingTCPServer):
         steps = next((one for one in list(all_steps) if found and f"{id(one):x}" == found[1]), None)
         if found is None or steps is None:
             return Answer(404, b"this process has no such service")
-        if steps._is_async(found[2], request.body):
-            return self._run_in_loop(steps._respond(found[2], request))
+        if is_async_call(steps, found[2], request.body):
+            return self._run_in_loop(respond(steps, found[2], request))
         try:
-            return run(steps._respond(found[2], request))
+            return run(respond(steps, found[2], request))
         finally:
             steps._get_database().close_connections()
 

@@ -29,9 +29,10 @@ from .._protocol.state import State, await_end, fetch_state, limit_wait_ms, pars
 from .._protocol.transport import Token, Trace, Transport, quote
 from .decided import run_decided, simulation
 from .global_block import run_global
+from .handles import AsyncTransaction, Transaction
 from .offline import AsyncOffline, BlockingOffline
 from .root import PREFIX
-from .transaction import AsyncTransaction, BaseTransaction, Mode, Transaction
+from .transaction import BaseTransaction, Mode
 
 SIGNED_URL = re.compile(r"(?:https?|topic)://", re.IGNORECASE)
 CONTRADICTED = (

@@ -29,10 +29,11 @@ from .._protocol.state import ROLLBACKS, State, limit_wait_ms, parse_state
 from .._protocol.transport import Transport
 from .deferred import DeferredTransaction
 from .global_block import check_context, check_outcome
+from .handles import AsyncTransaction, Transaction
 from .root import LABELS, PREFIX, TIMEOUT_MS, TIMEOUT_MS_MAX, Invitation, Root, draw_id
-from .transaction import AsyncTransaction, Role, Transaction
+from .transaction import Role
 lazy from .._steps.callers import Caller
-lazy from .._steps.steps import Execution
+lazy from .._steps.execution import Execution
 
 NESTED = (
     "decided_by cannot decide within a joined request, a step, a guarded block or another transaction: make the "

@@ -19,7 +19,7 @@ from .._protocol.requests import begin_new, report
 from .._protocol.transport import Transport, quote
 from .root import PREFIX, TIMEOUT_MS, Invitation, Root
 from .transaction import BaseTransaction, Role
-lazy from .._steps.steps import Execution
+lazy from .._steps.execution import Execution
 
 BEGUN_TWICE = "the transaction has begun twice: all services must use one cluster and namespace"
 

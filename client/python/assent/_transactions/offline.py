@@ -9,10 +9,11 @@ from .._errors import Error
 from .._protocol.state import State
 from .._protocol.transport import Transport
 from .decided import simulation
+from .handles import AsyncTransaction, Transaction
 from .root import Invitation, draw_id
-from .transaction import AsyncTransaction, BaseTransaction, Role, Transaction
+from .transaction import BaseTransaction, Role
 lazy from .._steps.checks import Trial
-lazy from .._steps.steps import Execution
+lazy from .._steps.execution import Execution
 
 
 class TrialPart(BaseTransaction):

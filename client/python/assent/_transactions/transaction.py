@@ -11,31 +11,28 @@ A branch is registered before its work begins, so the cluster knows every branch
 
 import asyncio
 import contextlib
-import math
-import secrets
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, Literal, NamedTuple, Self
 
-from .._base.blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
-from .._base.call import Call, format_headers
+from .._base.blocking import is_blocking, run, shield
+from .._base.call import Call
 from .._base.handler import current_handler
-from .._base.scope import Block, current, outside, warn_once
+from .._base.scope import Block, current, warn_once
 from .._databases.commit_order import CommitOrder
 from .._databases.database import MISSING_TABLE, Database, read_error_code
 from .._databases.hook_threads import PendingHooks
-from .._databases.local import Local, is_connector, open_local
+from .._databases.local import Local
 from .._databases.mysql import REFUSED_IN_BRANCH
-from .._databases.resource import check_access, check_kind
+from .._databases.resource import check_access
 from .._databases.rows import Rows
-from .._databases.savepoints import Markers, check_losses, record_call
+from .._databases.savepoints import check_losses
 from .._databases.tables import Tables
 from .._errors import Error, OutcomeUnknown, add_note, log, note_interruption
 from .._protocol.requests import (
     COMMITTED,
     REPORT_SECONDS,
     begin_new,
-    check_urls,
     fetch_last_error,
     post_report,
     post_undecided,
@@ -47,16 +44,12 @@ from .._protocol.state import (
     State,
     await_descendants,
     await_end,
-    await_later_cancels,
     await_outermost,
-    fetch_state,
     limit_wait_ms,
     parse_state,
 )
-from .._protocol.transport import Transport, quote
-from .lock_waits import branch_owners
-from .root import TIMEOUT_MS, FailedStep, Invitation, draw_id
-lazy from .._steps.steps import Execution
+from .._protocol.transport import Transport
+from .parent import Parent
 
 Mode = Literal["XA", "AT", "TCC"]
 
@@ -69,8 +62,6 @@ FINISH_MS = 500
 HOOK_WAIT_SECONDS = 120.0
 # How long they then wait for the rest of the caller's transaction, whose confirms may depend on them.
 TREE_WAIT_SECONDS = 10.0
-# How long a block's own callback may wait for a lock, which the caller may be holding.
-CALLBACK_SECONDS = 2.0
 ESCAPED = (
     "the application ended the local transaction at {} inside the block, and its later statements there may have "
     "been committed"
@@ -96,26 +87,18 @@ class Role(NamedTuple):
     is_nested: bool = False  # it has a parent, so its commit is only a vote
 
 
-class BaseTransaction:
-    xid: str
-    state: State
-    """The latest state that the cluster reported."""
-
+class BaseTransaction(Parent):
     def __init__(
         self, transport: Transport, begun: Mapping[str, Any], cluster: str | None, guard_table: str, role: Role
     ) -> None:
-        self.xid = begun["xid"]
-        self._adopt(begun)
-        self._transport = transport
+        super().__init__(transport, begun)
         self._cluster = cluster
         self._mode = begun["mode"]
         self._guard_table = guard_table
         self._members: list[Member] = []
-        self._branches: set[str] = set()
         self._incomplete = 0  # branches that may be registered but whose join has not succeeded
         self._released: list[Local] = []
         self._late_hooks: list[Callable[[], None]] = []  # of a joined request
-        self._is_open = True
         self._outer, self._is_nested = role.outer, role.is_nested
         self._is_decided_by_caller: bool = role.outer is not None and role.outer._is_decided_by_caller
         # The work of TCC is undone by its cancels, wherever it is written.
@@ -123,206 +106,19 @@ class BaseTransaction:
         self._tables: Tables = Tables() if role.outer is None else role.outer._tables
         self._commit_order = CommitOrder()  # its branches are the members
         self._committers: list[Member] = []  # the members in that order
-        self._has_children = False
-        self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
-        self._unrepeatable: list[object] = []  # the requests whose bodies have failed after their votes
-        self._escape = ""  # why a rollback may not undo everything
-        self._steps: list[Execution] = []  # those of this process, in the order of their registration
-        self._has_confirms = False  # a TCC step has run here, or in a service that it has called
-        self._failed_step: FailedStep | None = None  # the first of the same
-        self._refusals: list[int] = []  # the statuses with which its steps and called services have refused
         self._needs_restoring = False  # an AT branch may have committed
         self._min_wait = 0.0  # after the commit
         self._has_nested = True  # until the cluster says otherwise
-
-    def _adopt(self, begun: Mapping[str, Any]) -> None:
-        self.state, self._incarnation = parse_state(begun), begun.get("incarnation", "")
-        timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
-        self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
 
     @classmethod
     async def _begin(cls, transport: Transport, fields: Mapping[str, Any], guard_table: str, role: Role) -> Self:
         begun = await begin_new(transport, "transaction/begin", **fields)
         return cls(transport, begun, await transport.fetch_identity(), guard_table, role)  # known from that response
 
-    async def _ensure_begun(self) -> None:
-        """Call it before the xid is used as a parent."""
-
-    def _expect_vote(self, child: object, absence: str) -> None:
-        """The transaction cannot commit until `_accept_vote(child)`."""
-        self._unvoted[child] = absence  # before the check, since another thread may be ending the block
-        if (failure := self._scope.failure) or not self._is_open:
-            del self._unvoted[child]
-            failure = failure and f"{failure}; only the entire transaction can be repeated"
-            ended = f"the block of {self.xid}, in which this task began, has ended"
-            raise Error("CONFLICT", failure or ended, self._scope.failure_status)
-
-    def _expect_child(self, child: object, absence: str) -> None:
-        self._expect_vote(child, absence)
-        self._has_children = True
-
-    def _note_remote_work(self, name: str) -> None:
-        """`name` has done work in another service, which ends with this transaction."""
-
-    def _note_caller_statement(self, start: str) -> None:
-        """The local transaction that decides has run a statement, which begins so."""
-
-    async def _lend_database(self, handle: object, table: str) -> Database | None:
-        """If `handle` has the local transaction that decides, return it, ready for a row in the guard's `table`."""
-        return None
-
-    def _get_decider(self) -> object:
-        """The session or alias whose commit decides it."""
-        return None
-
     def _list_databases(self) -> list[Database]:
         """The connections that it and the blocks around it have joined."""
         outer = self._outer._list_databases() if self._outer is not None else []
         return [member.local.database for member in self._members] + outer
-
-    @staticmethod
-    def _draw_step_branch() -> str:
-        return f"step-{secrets.token_hex(8)}"
-
-    def _name_parent(self) -> dict[str, Any]:
-        """The transaction of its steps and requests, as the fields of a registration."""
-        return {"xid": self.xid, "incarnation": self._incarnation or None}
-
-    def _get_due(self) -> float:
-        """When its steps and its commit stop waiting for the cluster."""
-        return self._deadline or math.inf
-
-    async def _post_registration(self, timeout: float | None = None, /, **fields: Any) -> dict[str, Any]:
-        try:
-            return await post_undecided(self._transport.adapt(), "transaction/step", timeout, self._get_due(), **fields)
-        except Error as error:
-            if error.code == "TXN_NOT_FOUND":
-                raise Error(error.code, f"{error.message}; all services must use one cluster and namespace") from error
-            raise
-
-    async def _post_step(self, execution: Execution, branch: str) -> Call:
-        owner = await self._post_registration(**self._name_parent(), branch=branch, **execution.describe(branch))
-        namespace, incarnation = self._transport.namespace, owner.get("incarnation", "")
-        execution.call = Call(xid=owner["xid"], branch=branch, op="try", namespace=namespace, incarnation=incarnation)
-        self._steps.append(execution)
-        self._has_confirms |= "confirm" in execution.declaration.callbacks
-        return execution.call
-
-    async def _start_step(self, execution: Execution) -> None:
-        """Call it before the step's local transaction begins."""
-
-    async def _check_step_database(self, name: str | None) -> None:
-        """Fail if a step could not work in that database."""
-
-    async def _register_step(self, execution: Execution) -> Call:
-        return await self._post_step(execution, self._draw_step_branch())
-
-    async def _change_step(self, call: Call, **fields: Any) -> None:
-        path, due = "transaction/branch/change", self._get_due()
-        await post_undecided(self._transport.adapt(), path, None, due, xid=call.xid, branch=call.branch, **fields)
-
-    async def _fetch_cluster(self) -> str:
-        """The identity of the cluster that needs the guard rows of its steps."""
-        return self._transport.get_identity() or await self._transport.adapt().fetch_identity(self._get_due())
-
-    async def _finish_step(self, execution: Execution) -> None:
-        """Call it before the step's local commit."""
-        if execution.kept is not None and not execution.has_result_column and (call := execution.call) is not None:
-            await self._change_step(call, result=execution.kept)
-
-    def _may_block_callbacks(self) -> bool:
-        """Whether the thread that would wait for the steps' callbacks may be the one that has to serve them."""
-        return bool(self._steps) and is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
-
-    async def _finish_steps_here(self) -> bool:
-        """After the decision.  Return whether all its own callbacks have run."""
-        if self.state.outcome or self.state.status not in ("COMMITTING", "ROLLING_BACK"):
-            return False
-        op, steps = ("confirm", self._steps) if self.state.status == "COMMITTING" else ("cancel", self._steps[::-1])
-        deadline = time.monotonic() + CALLBACK_SECONDS
-        may_follow_others = op == "cancel" and (self._has_children or bool(self._unvoted))
-        done = set(self._branches)  # those that no compensation waits for
-        for execution in steps:
-            if execution.declaration.function.is_async or execution.call is None or execution.call.xid != self.xid:
-                return False
-            if may_follow_others and not await await_later_cancels(self._transport, execution.call, done, deadline):
-                return False
-            try:
-                await execution.finish(op, time.monotonic() + CALLBACK_SECONDS)
-            except Exception as error:
-                log.warning("a %s of %r is left to the cluster: %s", op, self.xid, type(error).__name__)
-                return False
-            done.add(execution.call.branch)
-        return True
-
-    def _accept_vote(self, child: object) -> None:
-        self._unvoted.pop(child, None)
-
-    async def _invite_request(self) -> Invitation:
-        """Call it before a request to another service."""
-        await self._ensure_begun()
-        xid = self._transport.mark_xid(draw_id("xa-"))
-        return Invitation(xid, self.xid, self._incarnation, self._get_remaining_ms() or TIMEOUT_MS)
-
-    def _list_labels(self) -> Mapping[str, str]:
-        """Those with which another service's step would begin the transaction."""
-        return {}
-
-    def _get_caller_branch(self) -> str:
-        """That of the query which its requests announce."""
-        return ""
-
-    def _count_request(self, is_confirmed: bool) -> None:
-        """A request, or a copy of it, may have registered a step.  `is_confirmed`: with the caller's query."""
-
-    async def _follow_request(self, xid: str, begun: str | None, has_step: bool) -> None:
-        """The request with this xid has not failed.  `begun` is the header Assent-Begun of its response."""
-
-    async def _dismiss_request(self, xid: str) -> bool:
-        """The request with this xid has registered nothing.  Return whether no copy of it can count either."""
-        return await self._claim_request(xid)
-
-    async def _claim_request(self, xid: str, timeout: float | None = None) -> bool:
-        """Return False if it may have registered a step.  Otherwise it no longer can."""
-        try:
-            await self._post_registration(timeout, **self._name_parent(), branch=xid)
-        except Error:
-            return False
-        return True
-
-    async def _bar_child(self, xid: str) -> bool:
-        """Prove that the request with this xid has left neither a step nor a vote, so that it can be repeated."""
-        if is_barred := await self._claim_request(xid) and await self._end_child(xid):
-            await self._follow_request(xid, "true", has_step=False)
-        return is_barred
-
-    async def _end_child(self, xid: str) -> bool:
-        """Roll back the request with this xid unless it has voted.  Return whether it has left nothing."""
-        transport = self._transport.adapt()
-        try:
-            state = await fetch_state(transport, xid)
-            if state.status == "ACTIVE":  # a Java service reports an ordinary rollback after its response
-                await transport.request("POST", "transaction/rollback", {"xid": xid})
-                state = await fetch_state(transport, xid)
-        except Error as error:
-            return error.code == "TXN_NOT_FOUND"
-        return state.status in ROLLBACKS and not state.outcome
-
-    def _fail(self, reason: str) -> Error:
-        """Prevent the commit, even if the application catches the returned error."""
-        return self._scope.fail(reason)
-
-    def _record_escape(self, reason: str) -> OutcomeUnknown:
-        """Work of the transaction may have committed by itself.  It can only roll back, with a heuristic outcome."""
-        self._escape = self._escape or reason
-        return OutcomeUnknown(f"it is rolled back, but {reason}", self.xid)
-
-    def _get_doubt(self) -> str:
-        """Why a rollback is not complete."""
-        return self._escape or self._scope.outside_write
-
-    def _get_remaining_ms(self) -> int | None:
-        return None if self._deadline is None else max(1, int(1000 * (self._deadline - time.monotonic())))
 
     def _has_member(self, handle: object) -> bool:
         """Whether it or a block around it has joined this connection of Django, or the one with this alias."""
@@ -378,11 +174,6 @@ class BaseTransaction:
         if any(member.local.has_pending_changes() for member in self._members):
             raise Error("CONFLICT", FLUSHED)
         await self._scope.check_servers()
-
-    def _check_failures(self) -> None:
-        self._scope.check_failure()
-        for child, absence in self._unvoted.copy().items():
-            raise Error("CONFLICT", absence, getattr(child, "failure_status", None))
 
     async def _vote(self) -> None:
         self._check_failures()
@@ -550,11 +341,6 @@ class BaseTransaction:
             # The write may be deliberate, so the application gets the exception that it expects.
             add_note(cause, f"transaction {self.xid} is rolled back, but {doubt}")
 
-    def _describe_rollback(self) -> dict[str, Any]:
-        """The further fields of that request."""
-        failed = self._failed_step
-        return {} if failed is None else {"failed_branch": failed.branch, "failure": failed.message or None}
-
     async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
         """Return whether it has waited for nested transactions, which may be of the mode AT."""
         undoes_later = self._mode != "XA" or self._has_children or bool(self._steps)  # XA has undone its work by now
@@ -627,85 +413,3 @@ class BaseTransaction:
 
     def _has_committed(self) -> bool:
         return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
-
-
-class AsyncTransaction(BaseTransaction):
-    """`Transaction` for asyncio."""
-
-    async def join(self, resource: str, connection: object, *, branch: str | None = None) -> None:
-        """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
-        if self._mode == "TCC":
-            raise ValueError("join() needs the mode XA or AT, and a transaction without decided_by")
-        if is_connector(connection):
-            raise TypeError("join() takes a connection, not a function that opens one")
-        if self._outer is not None and self._outer._has_member(connection):
-            return
-        is_xa = self._mode == "XA"
-        try:
-            local = await open_local(connection, self._deadline)
-        except BaseException as error:
-            if not isinstance(error, TypeError | ValueError):  # after a refused argument, the caller may pass another
-                self._incomplete += 1
-            raise
-        try:
-            if not local.database.KINDS:
-                raise TypeError("SQLite cannot be a branch of XA or AT")
-            payload = {"guard": self._guard_table} if is_xa else None
-            registered = await self._register(branch, resource=resource, payload=payload)
-        except BaseException:
-            await local.release()
-            raise
-        self._members.append(Member(registered["branch"], resource, local))
-        branch_owners[self.xid] = self
-        locks = self._commit_order.add_branch(resource)
-        await check_kind(self._transport, resource, local.database)
-        with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing
-            await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
-        if is_xa:
-            local.xa_branch = self._make_call(registered["branch"], "prepare")
-        else:
-            await local.database.enter_at(registered["preparedId"])
-            local.parent = self._make_call(registered["branch"], "try")
-        await local.database.mark()
-        local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
-        self._tables.watch(local, locks)
-        local.is_working = True
-        self._incomplete -= 1
-
-    async def register(
-        self, /, confirm_url: str, cancel_url: str, payload: object = None, *, branch: str | None = None, **fields: Any
-    ) -> dict[str, str]:
-        """Register a TCC branch, and return the headers with which the application must then call its try."""
-        urls = {"confirm_url": confirm_url, "cancel_url": cancel_url}
-        check_urls(fields, **urls)
-        registered = await self._register(branch, payload=payload, **urls, **fields)
-        self._incomplete -= 1
-        self._note_remote_work("a registered branch")
-        if (scope := current.get()) is not None and scope.tx is self:
-            await record_call(scope, "request", "the try of a registered branch")
-        return format_headers(self._make_call(registered["branch"], "try"))
-
-    async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
-        """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""
-        self._check_open()
-        await self._ensure_begun()
-        mode = "shared" if shared else "exclusive"
-        lock = await post_undecided(
-            self._transport, "freeze", xid=self.xid, resource=resource, mode=mode, wait_ms=int(1000 * wait)
-        )
-        while lock["status"] == "WAITING" or lock["waitingFor"]:  # the cluster ends the wait
-            path = f"freeze/{quote(self.xid)}/{quote(resource)}"
-            lock = await self._transport.request("GET", path, {"waitMs": limit_wait_ms(math.inf)})
-        if lock["status"] == "NONE":
-            raise Error("TXN_DECIDED", f"transaction {self.xid} stopped waiting for {resource}")
-        if lock["status"] != "GRANTED" or lock["mode"] not in (mode, "exclusive"):
-            raise Error("FROZEN", f"{resource} was not granted within {wait} s")
-        return int(lock["token"])
-
-
-class Transaction(BaseTransaction):
-    """An open global transaction; see `Client.transaction()`."""
-
-    join = make_blocking(AsyncTransaction.join)
-    register = make_blocking(AsyncTransaction.register)
-    lock = make_blocking(AsyncTransaction.lock)

@@ -11,8 +11,9 @@ from ..._base.blocking import is_blocking, run
 from ..._databases.database import ENDED, NO_COMMIT
 from ..._databases.drivers import wrap_connection
 from ..._errors import Error
+from ..._steps.callbacks import IS_ASYNC
 from ..._steps.callers import AUTOCOMMIT, Caller, Hook
-from ..._steps.steps import IS_ASYNC, Steps, all_steps
+from ..._steps.steps import Steps, all_steps
 from .hooks import is_autocommit
 from .internals import call, delay_after_commit, has_begun, mute_after_commit, prepare_commit, unwrap_handle
 
