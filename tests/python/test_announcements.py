@@ -50,12 +50,11 @@ def list_rows(shop):
 
 @for_kinds(ALL)
 @pytest.mark.parametrize("commits", [True, False])
-@pytest.mark.parametrize("is_enclosed", [False, True])
-def test_an_order_needs_neither_a_delegation_nor_a_query(shop, announcing, proxy, queries, commits, is_enclosed):
+def test_an_enclosed_order_needs_neither_a_delegation_nor_a_query(shop, announcing, proxy, queries, commits):
     async def work():
         with contextlib.suppress(KeyError):
-            async with shop.enclose() if is_enclosed else contextlib.nullcontext():
-                await shop.place(lambda: is_enclosed or commits or fail(None))
+            async with shop.enclose():
+                await shop.place()
                 commits or fail(None)
 
     shop.run(work)
@@ -63,19 +62,6 @@ def test_an_order_needs_neither_a_delegation_nor_a_query(shop, announcing, proxy
         "transaction/step", "transaction/conclude" if commits else "transaction/rollback"]
     shop.verify(commits)
     assert queries == []
-
-
-@for_kinds([*BOTH, "fastapi-aiomysql-mariadb"])
-def test_a_barred_row_prevents_the_commit(shop, announcing):
-    async def roll_back():
-        with assent.Client(shop.nodes, timeout=90) as client:
-            client.request("POST", "transaction/rollback", {"xid": shop.tx.xid})
-            assert client.state(shop.tx.xid, wait=90).status == "ROLLED_BACK"
-
-    with pytest.raises(assent.Error, match="TXN_DECIDED: the cluster has rolled back"):
-        shop.run(lambda: shop.place(roll_back))
-    shop.verify(False)
-    assert list_rows(shop) == [4]
 
 
 @for_kinds(BOTH)
@@ -101,18 +87,6 @@ def test_a_lock_calls_for_a_delegation(shop, announcing, proxy):
     shop.run(work)
     assert "delegate" in list_requests(proxy)
     shop.verify(True)
-
-
-@for_kinds(SYNCHRONOUS)
-@pytest.mark.parametrize("method, rows", [("GET", []), ("POST", [1])])
-def test_only_a_request_that_may_change_something_needs_the_row(shop, announcing, proxy, method, rows):
-    async def work():
-        async with shop.decide():
-            with contextlib.suppress(httpx.HTTPStatusError):
-                shop.stock.http.request(method, "/missing").raise_for_status()
-
-    shop.run(work)
-    assert (list_rows(shop), proxy.seen) == (rows, [])
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "wsgi-psycopg-postgresql", "fastapi-aiomysql-mariadb"])

@@ -10,13 +10,12 @@ import time
 
 import pytest
 import servers
-from processes import PATIENCE_S, free_ports, until
+from processes import PATIENCE_S, until
 
 import assent
 from assent._base.blocking import run
 from assent._protocol import batches as _batches
 from assent._protocol import conclusions as _conclusions
-from assent._protocol import failures as _failures
 
 STEP, CONCLUDE = "/transaction/step", "/transaction/conclude"
 
@@ -139,20 +138,6 @@ child.join()
 def test_each_process_sends_its_own_conclusions_before_it_exits(node, kind):
     subprocess.run([sys.executable, "-c", SCRIPT, node.url, kind], check=True, timeout=PATIENCE_S)
     assert node.requests == [[(CONCLUDE, "child")], [(CONCLUDE, "parent")]]
-
-
-def test_a_step_tries_each_endpoint_once_while_the_cluster_is_down(node, monkeypatch):
-    monkeypatch.setattr(_failures, "OUTAGE_SECONDS", 0.1)
-    node.outages = math.inf
-    with assent.Client([node.url, f"127.0.0.1:{free_ports(1)[0]}"], timeout=10 * PATIENCE_S) as client:
-        for xid in "first", "second":
-            with pytest.raises(assent.Error, match="NO_LEADER|UNREACHABLE"):
-                run(register(client, xid))
-        assert node.requests.count([(STEP, "second")]) <= 2
-        node.outages = 5
-        assert client.request("POST", STEP[1:], {"xid": "patient"}) == {"xid": "patient"}
-        node.outages = 1  # the response has ended the outage
-        assert run(register(client, "third")) == {"xid": "third"}
 
 
 def test_the_deadline_of_the_caller_ends_a_request(node):

@@ -250,7 +250,7 @@ def test_an_old_node_gets_no_request(foreign):
     with servers.serve(lambda request: seen.append(request.target) or (200, b"alive")) as old:
         with assent.Client([old, foreign.url], cluster_identity=identify(foreign)) as client:
             assert client.lamport("old") == 1
-        with pytest.raises(assent.Error, match="UPGRADE_PENDING.*upgrade the nodes first.*level 30"):
+        with pytest.raises(assent.Error, match="UPGRADE_PENDING.*upgrade the nodes first.*level 31"):
             assent.Client(old, timeout=0.5).lamport()
     assert set(seen) == {"/livez", "/api/v1/whoami"}
 

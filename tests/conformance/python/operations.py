@@ -5,8 +5,6 @@ from os import environ
 
 import assent
 
-HAS_PROCESSES = hasattr(assent, "process")  # the service also runs on the last release
-
 
 def read_seconds(operation, name):
     return operation[name] / 1000 if name in operation else None

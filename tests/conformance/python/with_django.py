@@ -111,18 +111,18 @@ def second(id: str, actions: list) -> str:
     return run_call("second", id, actions)
 
 
-if operations.HAS_PROCESSES:
-    SIGNALS = {"paid": assent.Signal("paid", str, undo=lambda id, value: record({"id": id}, f"refund:{value}")),
-               "approval": assent.Signal("approval", str)}
+SIGNALS = {"paid": assent.Signal("paid", str, undo=lambda id, value: record({"id": id}, f"refund:{value}")),
+           "approval": assent.Signal("approval", str)}
 
-    @assent.django.process(outbox, signals=list(SIGNALS.values()), undo=lambda id: record({"id": id}, "unstart"), version=1)
-    def script(run, id: str, script: list[dict]) -> list[str]:
-        texts = list[str]()
-        for operation in script:
-            with operations.collect_failure(operation, texts):
-                text = operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
-                texts.append("slept" if text is None else text)
-        return texts
+
+@assent.django.process(outbox, signals=list(SIGNALS.values()), undo=lambda id: record({"id": id}, "unstart"), version=1)
+def script(run, id: str, script: list[dict]) -> list[str]:
+    texts = list[str]()
+    for operation in script:
+        with operations.collect_failure(operation, texts):
+            text = operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
+            texts.append("slept" if text is None else text)
+    return texts
 
 
 def command_process(request):

@@ -1,7 +1,6 @@
 """The service with FastAPI, SQLAlchemy and asyncpg."""
 import asyncio
 import contextlib
-import functools
 import logging
 from os import environ
 
@@ -19,7 +18,7 @@ import assent.httpx
 URL = "postgresql+asyncpg://{DATABASE_USER}@127.0.0.1:{DATABASE_PORT}/{DATABASE_NAME}".format_map(environ)
 sessions = async_sessionmaker(create_async_engine(URL, pool_size=4, max_overflow=0))
 client, steps, guard = assent.AsyncClient(), assent.Steps(sessions), assent.AsyncGuard(key=None)
-seen_keys, tasks = set[str](), set[object]()
+receiver, seen_keys, tasks = assent.AsyncGuard(), set[str](), set[object]()
 outbox = assent.AsyncOutbox(client, environ["RESOURCE"])
 http = assent.httpx.intercept(httpx.AsyncClient(timeout=120, trust_env=False, verify=False), environ["SERVICES"].split(","))
 app = fastapi.FastAPI()
@@ -145,17 +144,17 @@ async def undo_start(session, id: str):
     await record(session, {"id": id}, "unstart")
 
 
-if operations.HAS_PROCESSES:
-    SIGNALS = {"paid": assent.Signal("paid", str, undo=undo_payment), "approval": assent.Signal("approval", str)}
+SIGNALS = {"paid": assent.Signal("paid", str, undo=undo_payment), "approval": assent.Signal("approval", str)}
 
-    @assent.process(steps, outbox, signals=list(SIGNALS.values()), undo=undo_start, version=1)
-    async def script(run, id: str, script: list[dict]) -> list[str]:
-        texts = list[str]()
-        for operation in script:
-            with operations.collect_failure(operation, texts):
-                text = await operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
-                texts.append("slept" if text is None else text)
-        return texts
+
+@assent.process(steps, outbox, signals=list(SIGNALS.values()), undo=undo_start, version=1)
+async def script(run, id: str, script: list[dict]) -> list[str]:
+    texts = list[str]()
+    for operation in script:
+        with operations.collect_failure(operation, texts):
+            text = await operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
+            texts.append("slept" if text is None else text)
+    return texts
 
 
 @app.post("/process")
@@ -204,15 +203,9 @@ inner.post("/work-twice")(work)
 app.routes.append(Route("/work-twice", inner, methods=["POST"]))
 
 
-@functools.cache
-def get_receiver():
-    """The service also runs on the last release, whose guard needs a key."""
-    return assent.AsyncGuard()
-
-
 @app.post("/receive")
 async def receive(request: assent.fastapi.Incoming):
-    async with sessions() as session, get_receiver().enter(session, request) as call:
+    async with sessions() as session, receiver.enter(session, request) as call:
         if call.first and call.op == "compensate":
             await record(session, {"id": call.json()["id"]}, "unreceived")
         elif call.first:

@@ -14,7 +14,7 @@ NOT_RUN = (429, 503, 507)
 PROXY_OUTAGES = (502, 503, 504)
 # Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
 STORED = (404, 409, 422)
-UPGRADE = "upgrade the nodes first, because this library needs version 0.7 with feature level 30 on all of them"
+UPGRADE = "upgrade the nodes first, because this library needs version 0.8 with feature level 31 on all of them"
 # An election takes less.
 OUTAGE_SECONDS = 5.0
 
