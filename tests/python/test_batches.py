@@ -24,9 +24,11 @@ class Node:
     """It refuses the xid `refused`, and holds each request whose xids include one of `gates`."""
 
     def __init__(self):
-        self.requests, self.keys, self.gates, self.outages = [], [], {}, 0
+        self.requests, self.keys, self.gates, self.outages, self.refusals = [], [], {}, 0, {}
 
     def answer(self, body):
+        if refusal := self.refusals.pop(body["xid"], None):
+            return {"status": refusal[0], "success": False, "error": {"code": refusal[1], "message": "no"}}
         if body["xid"] == "refused":
             return {"status": 409, "success": False, "error": {"code": "TXN_DECIDED", "message": "no"}}
         return {"status": 200, "success": True, "data": {"xid": body["xid"]}}
@@ -44,6 +46,8 @@ class Node:
         if self.outages > 0:
             self.outages -= 1
             return 503, b'{"success":false,"error":{"code":"NO_LEADER","message":"no","retryable":true}}', servers.IDENTITY
+        if path == "/batch" and any(one["body"]["xid"] == "spoiler" for one in members):
+            return 400, b'{"success":false,"error":{"code":"INVALID","message":"no"}}', servers.IDENTITY
         answers = [self.answer(one["body"]) for one in members]
         answer = {"status": 200, "success": True, "data": {"responses": answers}} if path == "/batch" else answers[0]
         return answer["status"], json.dumps(answer).encode(), servers.IDENTITY
@@ -80,6 +84,32 @@ def test_threads_share_the_request_that_follows_one_in_flight(node, patient):
         assert [one.result()["xid"] for one in (first, others[0], others[2])] == ["first", "a", "b"]
         assert others[1].exception().code == "TXN_DECIDED"
     assert node.requests[2:] == [[(CONCLUDE, "earlier"), (STEP, "a"), (STEP, "b"), (STEP, "refused")]]
+
+
+@pytest.mark.parametrize("xid, refusal", [("a", (307, "NOT_LEADER")), ("a", (429, "BUSY")), ("spoiler", None)])
+def test_a_member_gets_the_result_that_it_would_have_had_alone(node, patient, xid, refusal):
+    gate, node.refusals[xid] = node.gates.setdefault("first", threading.Event()), refusal
+    with assent.Client(node.url, timeout=PATIENCE_S) as client, concurrent.futures.ThreadPoolExecutor(3) as pool:
+        pool.submit(run, register(client, "first"))
+        until(lambda: node.requests, "the first is in flight")
+        members = [pool.submit(run, register(client, one)) for one in (xid, "other")]
+        until(lambda: len(client._transport._get_channel().queue._waiting) == 2, "the others are queued")
+        gate.set()
+        assert [one.result()["xid"] for one in members] == [xid, "other"]
+    assert len(node.requests[1]) == 2
+
+
+@pytest.mark.parametrize("parent, state, kept", [("p", "s" * 512, 2), ("p", "s" * 513, 1), ("p", "s\n\ud800", 1),
+                                                 ("p" * 513, "s", 0)], ids=range(4))
+def test_a_trace_context_that_is_too_long_is_dropped(parent, state, kept):
+    def respond(request):
+        seen.append([request.headers.get(name) for name in ("traceparent", "tracestate")])
+        return 200, b'{"success":true,"data":{}}', servers.IDENTITY
+
+    seen, trace = [], {"traceparent": parent, "tracestate": state}
+    with servers.serve(respond) as url, assent.Client(url, trace=lambda headers: headers.update(trace)) as client:
+        run(register(client, "order"))
+    assert seen[-1] == [parent, state][:kept] + [None] * (2 - kept)
 
 
 def test_a_registration_waits_only_briefly_for_a_request_that_hangs(node):

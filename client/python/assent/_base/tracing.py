@@ -3,11 +3,13 @@
 import contextlib
 import functools
 import importlib
+import re
 import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 HEADERS = "traceparent", "tracestate"
+VALUE = re.compile(r"[!-~](?:[ -~]{0,510}[!-~])?")
 
 
 @functools.cache
@@ -24,6 +26,14 @@ def find_tracing() -> Any:
 def inject_trace(headers: dict[str, str]) -> None:
     if find_tracing() is not None:
         load_propagator().inject(headers)
+
+
+def drop_invalid_trace(headers: dict[str, str]) -> None:
+    """A trace context may come from a customer's request, and must not fail the work."""
+    if "traceparent" in headers and not VALUE.fullmatch(headers["traceparent"]):
+        del headers["traceparent"]
+    if "traceparent" not in headers or not VALUE.fullmatch(headers.get("tracestate", "")):
+        headers.pop("tracestate", None)
 
 
 @contextlib.contextmanager

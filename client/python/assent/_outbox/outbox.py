@@ -41,7 +41,6 @@ NO_TABLE = (
 )
 NOT_CREATED = "{1}; the outbox of {0} has no table: see assentctl outbox create {0}, or claim it from another cluster"
 TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
-TRACESTATE = re.compile(r"[ -~]{1,512}")
 # How long the cluster may take before the database's own record of the table is used.
 ASK_SECONDS = 2.0
 # The leader polls often for longer than this after a notification.
@@ -149,12 +148,10 @@ class BaseOutbox[C: BaseClient]:
         return table if is_same else None
 
     def _add_trace(self, fields: dict[str, Any]) -> None:
-        headers: dict[str, str] = {}
-        if self._transport._trace is not None and "traceparent" not in fields:
-            self._transport._trace(headers)
+        headers = {} if "traceparent" in fields else self._transport._read_trace()
         if TRACEPARENT.fullmatch(headers.get("traceparent", "")):
             fields["traceparent"] = headers["traceparent"]
-            if TRACESTATE.fullmatch(headers.get("tracestate", "")):
+            if "tracestate" in headers:
                 fields.setdefault("tracestate", headers["tracestate"])
 
     async def _insert(self, sender: Sender, table: Table, message: Message, parent: Call | None) -> str | None:

@@ -9,8 +9,8 @@ from .._base import json as _json
 from .._errors import Error
 from .http import Response
 
-# With these statuses a node states that it has not run the request.
-NOT_RUN = (429, 503, 507)
+# With these statuses a node states that it has not run the request.  Only the member of a batch ends with 307.
+NOT_RUN = (307, 429, 503, 507)
 PROXY_OUTAGES = (502, 503, 504)
 # Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
 STORED = (404, 409, 422)

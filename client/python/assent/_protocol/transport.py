@@ -21,7 +21,7 @@ import httpx
 from .._base import json as _json
 from .._base.blocking import is_blocking, resolve, run_concurrently, sleep
 from .._base.harness import NO_NODE, harness
-from .._base.tracing import inject_trace
+from .._base.tracing import drop_invalid_trace, inject_trace
 from .._errors import Error, OutcomeUnknown, log
 from .batches import MEMBER_BYTES_MAX, MEMBERS_MAX, Member, Queue, distribute_responses, encode_batch
 from .cluster import IDENTITY_HEADER, NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
@@ -274,6 +274,7 @@ class Transport:
         headers: dict[str, str] = {}
         if self._trace is not None:
             self._trace(headers)
+            drop_invalid_trace(headers)
         return headers
 
     async def post(self, path: str, **fields: Any) -> dict[str, Any]:
