@@ -167,6 +167,7 @@ def test_values_come_back_from_the_cluster_unchanged(assent_node, assent_client,
     assert repr(seen[::-1]) == repr([(value, value) for value in (Order(Price="2.50"), *(value for value, _ in FAITHFUL))])
 
 
+@assent.removed("gone")
 def undo_two(session, item: str, count: int = 1):
     pass
 
@@ -178,11 +179,27 @@ def undo_renamed(session, item: str, quantity: int = 1):
 @pytest.mark.parametrize("function, stored, expected", [
     (undo_two, {"item": "a"}, {"item": "a"}), (undo_two, {"item": "a", "count": 2, "gone": 1}, {"item": "a", "count": 2}),
     (undo_two, {"count": 2}, "needs item"), (undo_two, {"item": 1}, "cannot take the stored item"),
-    (undo_renamed, {"item": "a", "count": 2}, "stored count and not quantity")])
+    (undo_renamed, {"item": "a", "count": 2}, "undo_renamed does not know the stored argument count")])
 def test_a_later_deployment_gets_no_wrong_value(function, stored, expected):
     declaration = assent.Steps(ENGINE).saga_step(compensate=function)(function)._assent_step
     with pytest.raises(assent.Error, match=expected) if isinstance(expected, str) else contextlib.nullcontext():
         assert declaration.load_arguments("cancel", stored, True) == expected
+
+
+@pytest.mark.parametrize("make", [lambda: dataclasses.make_dataclass("Item", [("count", int)]),
+                                  lambda: typing.TypedDict("Item", {"count": int}),
+                                  lambda: pydantic.create_model("Item", count=int)], ids=["dataclass", "TypedDict", "model"])
+def test_a_stored_field_that_the_type_lacks_fails_unless_it_is_removed(make):
+    item, stored = make(), {"count": 2, "warehouse": "north"}
+    cases = [(item, stored), (list[item | None], [stored])]
+    if not typing.is_typeddict(item):  # its class cannot be found in a model
+        cases.append((pydantic.create_model("Basket", items=list[item]), {"items": [stored]}))
+    for kind, data in cases:
+        with pytest.raises(_values.Mismatch, match="does not know the stored field warehouse"):
+            _values.load(data, kind)
+    assent.removed("warehouse")(item)
+    for kind, data in cases:
+        assert "north" not in repr(loaded := _values.load(data, kind)) and "2" in repr(loaded)
 
 
 @pytest.mark.parametrize("make", [enum.Enum, enum.Flag, collections.namedtuple])

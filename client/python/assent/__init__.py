@@ -13,6 +13,7 @@ from ._processes.declaration import Signal
 from ._processes.process import AsyncProcess, Process, ProcessState, process
 from ._processes.run import AsyncRun, CallFailed, Run, SignalTimeout
 from ._protocol.state import State
+from ._steps.removed import removed
 from ._steps.steps import Steps, get_step_id
 from ._transactions.client import AsyncClient, Branch, Client, Step, VectorStamp
 from ._transactions.handles import AsyncTransaction, Transaction
@@ -54,4 +55,5 @@ __all__ = [
     "get_step_id",
     "outside",
     "process",
+    "removed",
 ]

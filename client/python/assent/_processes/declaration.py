@@ -104,12 +104,12 @@ class ProcessDeclaration:
         """An earlier deployment may have stored it.  Raises Mismatch."""
         if not isinstance(stored, dict):
             raise _values.Mismatch("it is not an object with the arguments by their names")
-        loaded, removed = {}, stored.keys() - self.function.parameters.keys()
+        if unknown := self.function.explain_unknown(stored):
+            raise _values.Mismatch(unknown)
+        loaded = {}
         for name, parameter in self.function.parameters.items():
             if name in stored:
                 loaded[name] = _values.load(stored[name], self.function.types[name])
             elif parameter.default is parameter.empty:
                 raise _values.Mismatch(f"it lacks the argument {name}: give that parameter a default")
-            elif removed:  # the default would replace the value of a renamed parameter
-                raise _values.Mismatch(f"it has {min(removed)} and not {name}: keep both parameters for now")
         return loaded

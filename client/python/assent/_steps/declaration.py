@@ -15,6 +15,7 @@ from .._base.methods import read_signature
 from .._errors import Error
 from . import values as _values
 from .databases import StepDatabase
+from .removed import describe_unknown, list_removed
 
 CALLER = "assent-caller"  # in place of a step's name: the query of a transaction with `decided_by`
 PROBE = "assent-probe"  # likewise: the cluster asks which service has the URL
@@ -73,6 +74,11 @@ class Function:
             raise TypeError(f"{self.name}{self.signature}: {error}") from None
         bound.apply_defaults()
         return bound.arguments
+
+    def explain_unknown(self, stored: Collection[str]) -> str:
+        """Empty unless another deployment has stored an argument that this function would ignore."""
+        unknown = {*stored} - self.parameters.keys() - list_removed(self.call)
+        return describe_unknown(f"argument {min(unknown)}", self.name) if unknown else ""
 
     @functools.cached_property
     def types(self) -> dict[str, Any]:
@@ -189,7 +195,8 @@ class Declaration:
     ) -> dict[str, Any]:
         """`stored` has the arguments, and the result if it is known.  An earlier deployment may have written it."""
         callback, loaded = self.callbacks[op], dict[str, Any]()
-        removed = stored.keys() - self.function.parameters.keys() - {RESULT}
+        if unknown := self.function.explain_unknown(stored.keys() - {RESULT}):
+            raise Error("INVALID", unknown)
         for name, parameter in callback.parameters.items():
             if name == COMMITTED:
                 loaded[name] = is_committed
@@ -203,8 +210,6 @@ class Declaration:
                     raise Error("INVALID", f"{callback.name} cannot take the stored {name}: {mismatch}") from mismatch
             elif parameter.default is EMPTY:
                 raise Error("INVALID", f"{callback.name} needs {name}, which the step did not store: give it a default")
-            elif removed and name != RESULT:  # the default would replace the value of a renamed parameter
-                raise Error("INVALID", f"the step stored {min(removed)} and not {name}: keep both parameters for now")
         return loaded
 
     def check_outcome(self, function: Function, result: object) -> None:

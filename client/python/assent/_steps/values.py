@@ -12,6 +12,8 @@ import zoneinfo
 from decimal import Decimal
 from typing import Any
 
+from .removed import describe_unknown, list_removed
+
 PLAIN = (type(None), bool, int, float, str)
 TIMES = (datetime.datetime, datetime.date, datetime.time)
 LISTS: dict[object, type] = {
@@ -35,6 +37,13 @@ BOOLEANS = {"False": False, "True": True}
 
 class Mismatch(ValueError):
     """Its message names types, and never a value."""
+
+
+class UnknownField(Mismatch):
+    """A stored object has a field that its type lacks."""
+
+    def __init__(self, name: str, kind: object) -> None:
+        super().__init__(describe_unknown(f"field {name}", describe_type(kind)))
 
 
 def describe_type(kind: object) -> str:
@@ -116,9 +125,28 @@ def dump_model(value: Any) -> Any:
     return {MODEL: data, UNSET: unset} if unset else data
 
 
+def find_lost_fields(stored: Any, loaded: Any) -> collections.abc.Iterator[str]:
+    """Both are JSON.  By default, pydantic ignores what it does not know."""
+    if isinstance(stored, dict) and isinstance(loaded, dict):
+        for name, member in stored.items():
+            yield from find_lost_fields(member, loaded[name]) if name in loaded else (name,)
+    elif isinstance(stored, list) and isinstance(loaded, list):
+        for pair in zip(stored, loaded, strict=False):
+            yield from find_lost_fields(*pair)
+
+
 def load_model(data: Any, kind: Any) -> Any:
     data, unset = (data[MODEL], data[UNSET]) if isinstance(data, dict) and data.keys() == {MODEL, UNSET} else (data, {})
-    value = kind.model_validate_json(json.dumps(data))
+    try:
+        value = kind.model_validate_json(json.dumps(data))
+    except ValueError as error:
+        for one in getattr(error, "errors", list)():
+            if one["type"] == "extra_forbidden":
+                raise UnknownField(one["loc"][-1], kind) from error
+        raise
+    for name in find_lost_fields(data, json.loads(value.model_dump_json(by_alias=True, round_trip=True))):
+        if not any(name in list_removed(type(part)) for _, part in walk_parts(value)):
+            raise UnknownField(name, kind)
     for path, model in find_models(value) if unset else ():
         model.model_fields_set.difference_update(unset.get(path, ()))
     return value
@@ -168,11 +196,16 @@ def _load(data: Any, kind: Any) -> Any:
     if hasattr(kind, "__supertype__") or hasattr(kind, "__value__"):  # NewType, and the statement `type`
         return load(data, getattr(kind, "__supertype__", None) or kind.__value__)
     if origin in (typing.Union, types.UnionType):
+        unknown = None
         for member in members:
             try:
                 return load(data, member)
+            except UnknownField as error:
+                unknown = error
             except Mismatch:
                 continue
+        if unknown is not None:
+            raise unknown
     elif origin is typing.Literal:
         for member in members:
             if is_same(dump(member), data):
@@ -224,6 +257,11 @@ def load_key(key: str, kind: Any) -> Any:
 def load_fields(data: dict[str, Any], kind: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
     """`arguments` are those of a generic class."""
     hints, bound = typing.get_type_hints(kind), dict(zip(getattr(kind, "__parameters__", ()), arguments, strict=False))
+    known = getattr(kind, "_fields", hints)  # a namedtuple() has no hints
+    if getattr(kind, "__extra_items__", typing.NoExtraItems) is typing.NoExtraItems:
+        data = {name: value for name, value in data.items() if name in known or name not in list_removed(kind)}
+        for name in data.keys() - known:
+            raise UnknownField(name, kind)
     return {name: load(value, bind_variables(hints.get(name, Any), bound)) for name, value in data.items()}
 
 
