@@ -149,15 +149,21 @@ def test_a_gateway_keeps_the_vote_of_the_request_that_it_forwards(shop, announci
     assert shop.has_order() == (status == 200)
 
 
-def test_an_announced_database_must_be_that_of_the_row(assent_client, postgresql):
+def test_a_delegation_corrects_the_announced_database(assent_client, postgresql):
     def order():
-        with orm.Session(engine) as session, assent_client.transaction(decided_by=session, wait=0):
+        with orm.Session(engine) as session, assent_client.transaction(decided_by=session, wait=0) as tx:
             step()
+        return tx.xid
 
+    def respond(request):
+        queries.append(json.loads(request.body or "{}").get("identity"))
+        return 200, b'{"step":"done","service":"%s"}' % steps._name_service().encode()
+
+    queries = []
     tenant, schemas = contextvars.ContextVar("tenant"), [f"tenant_{secrets.token_hex(4)}" for _ in range(2)]
     engine = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool)
     sqlalchemy.event.listen(engine, "begin", lambda link: link.exec_driver_sql(f"set local search_path = {tenant.get()}"))
-    with servers.serve(lambda request: (200, b'{"step":"done","service":"%s"}' % steps._name_service().encode())) as url:
+    with servers.serve(respond) as url:
         steps = assent.Steps(engine, url=url, key=KEY)  # without the tenant as its context
         step = steps.saga_step(compensate=lambda session: None, name="step")(lambda session: None)
         for schema in schemas:
@@ -166,8 +172,11 @@ def test_an_announced_database_must_be_that_of_the_row(assent_client, postgresql
         order()
         steps._maintenance._probe_url()
         tenant.set(schemas[1])
-        with pytest.raises(assent.Error, match="FOREIGN: .*another database"):
-            order()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(assent_client._transport, "queue_conclusion", lambda *_: None)
+            assert assent_client.state(order(), wait=90).status == "COMMITTED"
+        identity, = postgresql.run(f"select token from {schemas[1]}.assent_branch where branch = 'database'")[0]
+        assert queries[-1] == str(identity)
         for schema in schemas:  # which now delegate
             tenant.set(schema)
             order()

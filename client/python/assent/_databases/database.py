@@ -25,6 +25,7 @@ GUARD_TABLE = "assent_branch"
 MISSING_TABLE = "42P01", 1146
 MISSING_ROUTINE = "3F000", 1305  # on PostgreSQL, its schema
 DISCONNECTIONS = 1927, 2006, 2013  # mysqlclient does not close such a connection
+STALE_CONNECTIONS_MAX = 100  # more than a pool usually has
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 ENDED = (
     "the local transaction failed or ended inside the block: a caught SQL error without a savepoint, a "
@@ -77,6 +78,22 @@ def suppress_codes(*codes: object) -> Iterator[None]:
             raise
 
 
+def is_disconnection(error: BaseException) -> bool:
+    """Whether a statement of the library has met a closed connection."""
+    return CLOSED in getattr(error, "__notes__", ()) or read_error_code(error) in DISCONNECTIONS
+
+
+async def repeat_if_stale[T](attempt: Callable[[], Awaitable[T]]) -> T:
+    """A server that restarts leaves a pool full of closed connections.  `attempt` takes one, and may run twice."""
+    for _ in range(STALE_CONNECTIONS_MAX):
+        try:
+            return await attempt()
+        except Exception as error:
+            if not is_disconnection(error):
+                raise
+    return await attempt()
+
+
 def is_interruption(error: BaseException) -> bool:
     """A cancellation, a timeout, or the exception of a signal handler."""
     return not any(package in REPORTING_PACKAGES for package, _ in list_classes(error))
@@ -89,7 +106,7 @@ class DiscardOnInterruption(contextlib.AbstractAsyncContextManager[object]):
         self._database = database
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        if error is not None and is_interruption(error):
+        if error is not None and (is_interruption(error) or read_error_code(error) in DISCONNECTIONS):
             await self._database.discard()
         elif error is not None and self._database.is_closed() and CLOSED not in getattr(error, "__notes__", ()):
             add_note(error, CLOSED)

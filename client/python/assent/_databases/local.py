@@ -18,7 +18,8 @@ from .._base.call import Call
 from .._base.handler import current_handler
 from .._base.integrations import find_integration
 from .._base.scope import get_handler_scope
-from .database import DISCONNECTIONS, ENDED, Database, read_error_code
+from .._errors import add_note
+from .database import CLOSED, DISCONNECTIONS, ENDED, Database, is_disconnection, read_error_code
 from .drivers import is_connection, wrap_connection
 from .foreign import count_server_writes
 from .hook_threads import PendingHooks
@@ -377,7 +378,9 @@ async def open_local(handle: Any, deadline: float | None = None) -> Local:
     local.database.deadline = deadline
     try:
         await local.check_idle()
-    except BaseException:
+    except BaseException as error:
+        if local.database.is_closed() and not is_disconnection(error):
+            add_note(error, CLOSED)
         await local.release()
         raise
     return local

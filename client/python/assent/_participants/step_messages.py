@@ -21,6 +21,7 @@ from .._base import json as _json
 from .._base.blocking import call_function
 from .._base.call import Call, Request, parse_call, verify_signature
 from .._base.response import classify_exception
+from .._databases.failures import summarize_error
 from .._databases.rows import Rows
 from .._errors import Error, OutcomeUnknown, Refused, log
 from .._protocol.requests import post_acknowledgement
@@ -151,7 +152,7 @@ async def record_refusal(block: GuardedBlock, call: StepCall, reason: str) -> Ou
 async def is_awaited(transport: Transport, call: StepCall, failure: Exception) -> bool:
     """Report the failure of this delivery.  True unless the cluster says that nothing waits for the message."""
     try:
-        await post_acknowledgement(transport, call, error=f"{type(failure).__name__}: {failure}", outcome="error")
+        await post_acknowledgement(transport, call, error=summarize_error(failure), outcome="error")
     except Error as refusal:
         return refusal.code not in NOT_AWAITED
     except OutcomeUnknown:

@@ -9,16 +9,17 @@ import json
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
+from .._databases.failures import summarize_error
 from .._errors import Error, Refused
 from .._protocol.requests import format_reason
 from .._protocol.state import State
 from .._protocol.transport import Transport
 from .._steps.callers import Caller
-from .._steps.failures import summarize_error
 from .._transactions.decided import DecidedTransaction
 from .._transactions.root import FailedStep
 
 CAUSES_MAX = 20
+OTHER_DATABASE = "the connection of the call leads to another database than in earlier calls"
 ENCLOSED = "a call must commit by itself, but a transaction such as atomic() is open around it"
 
 Advance = Callable[[dict[str, Any]], Awaitable[Mapping[str, Any]]]
@@ -57,6 +58,8 @@ class CallTransaction(DecidedTransaction):
 
     async def _delegate(self) -> None:
         """The cluster has had the query since the begin."""
+        if self._caller.is_announced_wrongly:
+            raise Error("FOREIGN", OTHER_DATABASE, retryable=True)
 
     async def _report_commit(self) -> None:
         self.state = State(self.xid, "COMMITTED")

@@ -8,7 +8,7 @@ from .._base.call import Call
 from .._base.json import Encoded
 from .._base.keys import derive_key
 from .._base.scope import StepScope, enter_scope
-from .._databases.database import ENDED, Database, read_error_code, suppress_codes
+from .._databases.database import ENDED, Database, read_error_code, repeat_if_stale, suppress_codes
 from .._databases.mysql import ER_UNUSABLE
 from .._databases.rows import OtherTable, Rows, check_table, describe_missing_result, is_missing_table, read_identity
 from .._databases.sqlite import Sqlite
@@ -30,10 +30,6 @@ ER_NO_SAVEPOINT = 1305
 # The transaction, the server or the file is read-only.  These errors leave the transaction as it is.
 READ_ONLY = 1792, 1290, "SQLITE_READONLY"
 IS_READ_ONLY = "select 1 where pg_catalog.current_setting('transaction_read_only') = ?"
-OTHER_DATABASE = (
-    "the caller's connection leads to another database than in earlier transactions, so the cluster would ask the "
-    "wrong one: repeat the transaction, and list the variable that chooses the database as context"
-)
 AUTOCOMMIT = "decided_by needs a local transaction, but its connection commits each statement by itself"
 LOCKED = (
     "SQLite has one lock, which the caller's transaction holds once it has used the database: call the steps of that "
@@ -50,6 +46,7 @@ class Caller:
     reports_end = True  # `call_at_end()` covers each way in which the enclosing transaction can end
     is_in_test = False  # its steps share the connection
     result: str | None = None  # the text that its row stores, in a call of a process
+    is_announced_wrongly = False  # its row is in another database than the announced query says
     _identity: str | None = None  # of the database of steps, if it has been read
     _announced: tuple[object, dict[str, Any]] | None = None  # the key of its location, and the payload
 
@@ -93,7 +90,7 @@ class Caller:
         if key not in self.steps._tables:
             with enter_scope(StepScope(None, Call(xid="", branch=self.branch, op="try"))):
                 async with source.open_handle(self.payload) as handle:
-                    await create_missing_table(handle, table)
+                    await repeat_if_stale(lambda: create_missing_table(handle, table))
             if not self.is_in_test and key[0] is not None:
                 self.steps._tables.add(key)
 
@@ -189,7 +186,7 @@ class Caller:
         with enter_scope(StepScope(None, self._call)):
             async with source.open_handle(self.payload) as handle:
                 try:
-                    location = await read(handle)
+                    location = await repeat_if_stale(lambda: read(handle))
                 except Exception as error:
                     explain_denial(error, steps._table)
                     if has_table := not is_missing_table(error):
@@ -255,12 +252,14 @@ class Caller:
                 raise
             return False
         if self._announced is not None:
-            key, self.payload = self._announced
-            if identity != self.payload["identity"]:
+            key, announced = self._announced
+            self.is_announced_wrongly = identity != announced["identity"]
+            if self.is_announced_wrongly:
                 self.steps._locations.record_identity(key, "")
-                raise Error("FOREIGN", OTHER_DATABASE, retryable=True)
+            else:
+                self.payload = announced
         return True
 
     async def query_row(self) -> bool:
         """As the cluster would, once the local transaction has ended."""
-        return await query_caller(self.steps, self._call, self.payload) is not None
+        return await repeat_if_stale(lambda: query_caller(self.steps, self._call, self.payload)) is not None

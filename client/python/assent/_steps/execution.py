@@ -14,6 +14,7 @@ from .._base.json import Encoded
 from .._base.keys import derive_key
 from .._base.scope import Block, StepScope, check_inner_block, current, enter_scope
 from .._base.single_use import make_context
+from .._databases.failures import describe_failure, summarize_error
 from .._databases.savepoints import check_losses, record_call
 from .._errors import Error, Refused, add_note
 from .._participants.guarded_block import GuardedBlock, run_transaction
@@ -24,7 +25,6 @@ from .._transactions.transaction import BaseTransaction
 from . import values as _values
 from .callbacks import run_callback
 from .declaration import RESULT, Declaration
-from .failures import describe_failure, summarize_error
 from .locations import Locations, MissingIdentity, read_location
 from .work import Work, enter_guard, invoke, make_plain, open_work
 lazy from .steps import Steps

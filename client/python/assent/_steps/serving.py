@@ -13,11 +13,11 @@ from .._base.call import Call, Request, parse_call, parse_id, read_headers, veri
 from .._base.json import encode_plain
 from .._base.keys import derive_key
 from .._base.tracing import continue_trace
+from .._databases.failures import describe_failure
 from .._errors import Error, Refused, log
 from .._protocol.requests import post_undecided
 from .callbacks import IS_ASYNC, query_caller, run_callback
 from .declaration import CALLER, PROBE, PROCESS
-from .failures import describe_failure
 from .steps import Steps, all_steps
 
 PATH = re.compile(r"/assent/steps/([^/]*)$")

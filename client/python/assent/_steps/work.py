@@ -3,11 +3,13 @@
 import contextlib
 import dataclasses
 import functools
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from typing import Any
 
 from .._base.blocking import call_application
 from .._base.call import Call
+from .._databases.database import STALE_CONNECTIONS_MAX, is_disconnection, repeat_if_stale
 from .._databases.local import Local, is_connector, open_local
 from .._databases.overwrites import Overwrites
 from .._databases.rows import OtherTable, is_missing_table
@@ -54,10 +56,14 @@ async def enter_guard(
     overwrites: Overwrites | None = None,
     cluster: str = "",
 ) -> AsyncIterator[Work]:
-    """The table of guard rows and the database's identity are created when they are first missed."""
-    for attempt in range(1, LOCATION_ATTEMPTS + 1):
-        may_create = attempt < LOCATION_ATTEMPTS
-        work = await open_work(declaration, handle, deadline)
+    """The table of guard rows and the database's identity are created when they are first missed.
+
+    A connection that turns out to be closed before the work is replaced.
+    """
+    locations = stale_connections = 0
+    while True:
+        has_entered = False
+        work = await repeat_if_stale(lambda: open_work(declaration, handle, deadline))
         block = GuardedBlock(work.local, steps._table, make_plain(call))
         work.local.overwrites = overwrites if work.local.has_framework else None
         block.before_commit = before_commit
@@ -65,17 +71,22 @@ async def enter_guard(
         block.register = register and functools.partial(register, block)
         try:
             async with block.run() as work.verdict:
-                may_create = False
+                has_entered = True
                 yield work
             return
         except Exception as error:
             if block.is_committed and register is None and declaration.runs_callback(work.verdict):
                 log.error(FAILED_HOOK, call.branch, call.xid)  # a repetition would not run it
                 await mark_unfinished(handle, steps._table, make_plain(call))
-            has_table = not is_missing_table(error)
-            if may_create:
-                explain_denial(error, steps._table)
-            if not may_create or (has_table and not isinstance(error, MissingIdentity | OtherTable)):
+            if has_entered:
+                raise
+            is_late = (due := work.local.database.deadline) is not None and time.monotonic() >= due
+            if is_disconnection(error) and stale_connections < STALE_CONNECTIONS_MAX and not is_late:
+                stale_connections += 1
+                continue
+            explain_denial(error, steps._table)
+            has_table, locations = not is_missing_table(error), locations + 1
+            if locations == LOCATION_ATTEMPTS or (has_table and not isinstance(error, MissingIdentity | OtherTable)):
                 raise
         if block.condition:
             steps._locations.forget()

@@ -161,7 +161,7 @@ class DecidedTransaction(DeferredTransaction):
         )
         if not self._has_row:
             await self._check_absence()
-        elif self.root.has_unconfirmed or self.root.query is None:
+        elif self.root.has_unconfirmed or self.root.query is None or self._caller.is_announced_wrongly:
             await self._delegate()
         if self._is_begun:
             self.state = State(self.xid, "PREPARING")
@@ -174,7 +174,8 @@ class DecidedTransaction(DeferredTransaction):
         self._check_failures()
 
     async def _delegate(self) -> None:
-        query = self.root.query or self._caller.describe_query()
+        """It replaces an announced query."""
+        query = self._caller.describe_query()
         fields = {"xid": self.xid, "incarnation": self._incarnation or None, "branch": query.branch}
         fields |= {"query_url": query.url, "signing_key": query.signing_key}
         try:
