@@ -1,4 +1,5 @@
-import type { Reply } from "./exchange.js";
+import { clearTimeout, limitWait, setTimeout } from "./clock.js";
+import { InDoubt, type Reply } from "./exchange.js";
 
 const MAX_MEMBERS = 64;
 const MAX_DELAY_MS = 20;
@@ -40,7 +41,8 @@ export class Batcher {
     this.#hasAwaited ||= isAwaited;
     if ((isAwaited && this.#inFlight === 0) || this.#queue.length === MAX_MEMBERS) this.#flush();
     else this.#timer ??= setTimeout(() => this.#flush(), MAX_DELAY_MS);
-    return queued.promise;
+    // A batch lasts as long as its most patient member.
+    return limitWait(queued.promise, member.limitMs + 2 * MAX_DELAY_MS, () => new InDoubt("no response in time"));
   }
 
   #flush(): void {

@@ -3,7 +3,8 @@ import { announceQuery, Caller, createTransaction, drawCallerKey } from "./calle
 import type { Core } from "./core.js";
 import type { Isolation } from "./database.js";
 import { isRefusal, RolledBack } from "./errors.js";
-import { copyValue, describeFailure, type Journal } from "./journal.js";
+import { describeFailure } from "./failure.js";
+import { copyValue, type Journal } from "./journal.js";
 import { Local } from "./local.js";
 
 export interface CallOptions {
@@ -48,7 +49,7 @@ export async function attemptCall<Tx>(
   if (!begun) return;
   transaction.noteBegin(begun.incarnation);
   try {
-    const local = await Local.begin(core.database, "callers", isolation).catch((error: unknown) => {
+    const local = await Local.begin(core, isolation).catch((error: unknown) => {
       throw new RolledBack(error, key.xid);
     });
     const caller = new NestedCaller(core, transaction, key, local, here);

@@ -19,7 +19,8 @@ function isSigned<Tx>(core: Core<Tx>, name: string, headers: IncomingHttpHeaders
   const names = core.steps.get(name)?.names ?? [name];
   const subject = readId(headers, name === PROCESS_NAME ? "xid" : "branch");
   const derived = keys.flatMap((key) => names.map((registered) => deriveKey(key, registered, subject)));
-  return verifyCall("signature", derived, [new URL(url + CALLBACK_PATH + name).pathname], headers, body);
+  const path = new URL(url + CALLBACK_PATH + name).pathname;
+  return verifyCall("signature", derived, [path], headers, body, !core.hasFixture);
 }
 
 /** Never rejects. */
@@ -35,7 +36,7 @@ export function serveCallback<Tx>(
   return serveCall(core, `the step ${name}`, request, response, async (body): Promise<Answer> => {
     if (name === PROBE_NAME) return [200, { service: nameService(core) }];
     if (!isSigned(core, name, headers, body))
-      return [401, "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY"];
+      return [401, "Assent-Signature is missing, or not that of this step and ASSENT_PROPAGATION_KEY"];
     if (name === CALLER_NAME && op === "query") {
       const committed = await queryCaller(core, key, JSON.parse(body.toString()) as Location);
       return committed ? [200, { step: "done", ...committed }] : [409, { step: "absent" }];

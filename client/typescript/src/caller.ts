@@ -1,5 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
+import { CommitFailed } from "./boundary.js";
+import { performance, sleep } from "./clock.js";
 import { readContext, runInContext } from "./context.js";
 import { CALLER_NAME, type Core, describeMissingUrl } from "./core.js";
 import { type Isolation, readText } from "./database.js";
@@ -29,7 +29,7 @@ export function queryCaller<Tx>(
   key: RowKey,
   theirs: Location,
 ): Promise<{ result: unknown } | undefined> {
-  return Local.run(core.database, async (local) => {
+  return Local.run(core, async (local) => {
     if ((await local.put(key, STATE.barred)).state === STATE.done) return { result: await local.readResult(key) };
     await checkLocation(local, theirs);
     return undefined;
@@ -45,13 +45,6 @@ export function announceQuery<Tx>(core: Core<Tx>, { xid, branch }: RowKey, here:
       return `${form},v1=${signQuery(core.client.settings.keys[0] ?? "", xid, form)}`;
     },
   };
-}
-
-/** Whether the database has certainly refused a commit: for a constraint, a conflict or an earlier failure. */
-function isRefusedCommit(error: unknown): boolean {
-  const { code, errno } = Object(error) as { code?: unknown; errno?: number };
-  const isRefused = /^(23...|25P02|4000[12]|40P01|P0001|P20(02|03|34))$/.test(String(code)) || errno === 1213;
-  return isRefused || describe(error).startsWith("PostgreSQL has rolled back");
 }
 
 /** A local transaction whose commit decides a global one. */
@@ -71,7 +64,7 @@ export class Caller<Tx> {
     /** The location, if it was known before the transaction's snapshot. */
     private readonly known: Location | undefined,
   ) {
-    local.transaction = transaction;
+    local.context.transaction = transaction;
     transaction.afterWork = (): Promise<unknown> | undefined => this.#markWork();
   }
 
@@ -94,7 +87,7 @@ export class Caller<Tx> {
     const { transaction, local } = this;
     let result: T;
     try {
-      result = await runInContext({ transaction, local, batch: undefined, isExplicit: false }, () => work(local));
+      result = await runInContext(local.context, () => work(local));
       transaction.end();
       if (!transaction.failure && transaction.unvoted.size > 0) await transaction.claimRequests();
       if (transaction.failure) throw transaction.failure.cause;
@@ -168,12 +161,11 @@ export class Caller<Tx> {
 
   /** Returns only if the transaction has committed in spite of the error. */
   async #recover(error: unknown): Promise<void> {
-    const hasCommitted = this.#here
-      ? await queryCaller(this.core, this.key, this.#here).then(Boolean, () => undefined)
-      : undefined;
-    if (hasCommitted) return;
-    if (hasCommitted === false || isRefusedCommit(error)) throw await this.#rollBack(error);
-    throw new OutcomeUnknown(error, this.key.xid);
+    const { core, key } = this;
+    const isRefused = error instanceof CommitFailed;
+    const cause = isRefused ? error.cause : error;
+    const hasRow = this.#here ? await queryCaller(core, key, this.#here).then(Boolean, () => undefined) : undefined;
+    if (!hasRow) throw hasRow === false || isRefused ? await this.#rollBack(cause) : new OutcomeUnknown(cause, key.xid);
   }
 
   /** A failure rarely matters, since the cluster then queries the row. */
@@ -243,7 +235,7 @@ export async function runCaller<Tx, T>(
   const transaction = createTransaction(core, options);
   await core.prepareCallers();
   const known = core.table.knownLocation;
-  const local = await Local.begin(core.database, "callers", options.isolation).catch((error: unknown) => {
+  const local = await Local.begin(core, options.isolation).catch((error: unknown) => {
     throw new RolledBack(error, transaction.xid);
   });
   const key = drawCallerKey(transaction);

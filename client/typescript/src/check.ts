@@ -39,8 +39,8 @@ export class Simulation<Tx> implements Cluster {
     try {
       return await work(outer.tx);
     } catch (error) {
-      outer.transaction?.fail(error);
-      throw new RolledBack(error, outer.transaction?.xid);
+      outer.context.transaction?.fail(error);
+      throw new RolledBack(error, outer.context.transaction?.xid);
     } finally {
       this.outer = outer;
     }

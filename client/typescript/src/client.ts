@@ -1,13 +1,14 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import { Batcher, encodeBatch, type Member } from "./batch.js";
+import { clearInterval, limitWait, performance, setInterval, sleep } from "./clock.js";
 import { type Config, completeConfig, parseBaseUrl, type Settings, suggestFixture } from "./config.js";
 import { Once } from "./context.js";
 import { AssentError, describe, OutcomeUnknown } from "./errors.js";
 import { InDoubt, Nodes, type Reply } from "./exchange.js";
 import { drawId, signPlan } from "./signature.js";
+import { collectTrace } from "./trace.js";
 
 const TIMEOUT_MS = 15_000;
 const IDENTITY_MS = 1000;
@@ -15,7 +16,7 @@ const OUTAGE_ATTEMPT_MS = 1000;
 const MAX_PAUSE_MS = 500;
 const MAX_SHARED_BYTES = 16 * 1024;
 const SHARED_PATHS = ["/transaction/step", "/transaction/conclude", "/transaction/rollback"];
-const NOT_RUN = [429, 503, 507];
+const NOT_RUN = [307, 429, 503, 507];
 /** These refusals are stored, so they also answer for earlier attempts of the request. */
 const STORED = [404, 409, 422];
 
@@ -181,11 +182,11 @@ export class Client implements Cluster {
     const deadline = Math.min(performance.now() + timeoutMs + waitMs, options.deadline ?? Infinity);
     const target = waitMs ? `${path}?waitMs=${waitMs}` : path;
     const encoded = JSON.stringify(body) as string | undefined;
-    const headers: Record<string, string> = { "idempotency-key": randomUUID() };
-    injectTrace(headers);
+    const headers: Record<string, string> = { ...collectTrace(injectTrace), "idempotency-key": randomUUID() };
     const mayShare = purpose && SHARED_PATHS.includes(target) && Buffer.byteLength(encoded ?? "") <= MAX_SHARED_BYTES;
     const failsInOutage = (): boolean => (purpose === "transaction" || this.#isClosing) && this.#nodes.isDown;
     const attemptMs = (purpose === "background" ? TIMEOUT_MS : timeoutMs) / 3 + waitMs; // a step may share that attempt
+    const expire = (): Error => new AssentError("UNREACHABLE", `no node responds at ${endpoints.join(", ")}`, false);
     let isInDoubt = false;
     for (let attempts = 1; ; attempts++) {
       const [turn, generation, isHurried] = [this.#turn, this.#generation, failsInOutage()];
@@ -193,11 +194,12 @@ export class Client implements Cluster {
       const pauseMs = Math.min(2 ** (attempts - 1), MAX_PAUSE_MS);
       let status = 0;
       try {
+        // The search for the identity is shared, so it may last longer than this request.
+        if (!this.#identity.value)
+          await limitWait(this.readIdentity(), Math.max(deadline - performance.now(), 1), expire);
+        const member = { path, body: encoded ?? "", headers, limitMs, runAsSender: AsyncLocalStorage.snapshot() };
         const reply = await (mayShare && attempts === 1 && !isHurried
-          ? this.#batcher.add(
-              { path, body: encoded ?? "", headers, limitMs, runAsSender: AsyncLocalStorage.snapshot() },
-              purpose !== "background",
-            )
+          ? this.#batcher.add(member, purpose !== "background")
           : this.#attempt(method, target, headers, encoded, limitMs));
         status = reply.status;
         return readData<T>(reply);

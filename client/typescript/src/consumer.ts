@@ -94,7 +94,7 @@ export async function handleStep<Tx, A, R>(
     runCall(local, key, headers, handlers, readEnvelope(headers, Buffer.from(body)));
   const outcome = await core.table
     .locate()
-    .then(() => continueTrace(headers, () => Local.run(core.database, run)))
+    .then(() => continueTrace(headers, () => Local.run(core, run)))
     .catch(async (failure: unknown) => {
       if (await isAwaited(core, step)) throw failure;
       core.client.settings.log(
@@ -103,9 +103,7 @@ export async function handleStep<Tx, A, R>(
       );
       if (op !== "action") return undefined;
       // No copy may run later, but one may have committed.
-      const found = await Local.run(core.database, (local) =>
-        runAction(local, key, token, () => Promise.reject(new Refused())),
-      );
+      const found = await Local.run(core, (local) => runAction(local, key, token, () => Promise.reject(new Refused())));
       return found?.outcome === "success" ? found : undefined;
     });
   if (!outcome) return;

@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { IncomingHttpHeaders } from "node:http";
 
 import type { Simulation } from "./check.js";
+import { shareValue } from "./copies.js";
 import type { Database } from "./database.js";
 import type { Local } from "./local.js";
 import type { Transaction } from "./transaction.js";
@@ -15,7 +16,7 @@ export interface OwnTransaction {
 
 /** What follows a chain of calls. */
 export interface Context {
-  /** The global transaction in which steps may run. */
+  /** The global transaction of a caller or a joined request. */
   transaction?: Transaction | undefined;
   /** The database transaction that the library has begun. */
   local?: Local<unknown> | undefined;
@@ -23,16 +24,22 @@ export interface Context {
   batch?: OwnTransaction | undefined;
   /** The headers of the request or message that is being handled. */
   received?: IncomingHttpHeaders;
-  /** The application has named this context, so it cannot be that of another request. */
-  isExplicit?: boolean;
   /** Replaces the cluster in `checkSteps()`. */
   simulation?: Simulation<unknown>;
 }
 
-const storage = new AsyncLocalStorage<Context>();
+const storage = shareValue("context", () => new AsyncLocalStorage<Context>());
 
-/** The context of each request that has passed the middleware, and of each caller's transaction. */
-export const contexts = new WeakMap<object, Context>();
+/** The context of each request that has passed the middleware, and of the `tx` and the watch of each `Local`. */
+export const contexts = shareValue("contexts", () => new WeakMap<object, Context>());
+
+/** Finds the context of a request of Node.js, Express, Fastify or Hono, or of a transaction of the library. */
+export function findContext(owner: unknown): Context | undefined {
+  const found = contexts.get(owner as object);
+  if (found) return found;
+  const { raw, env } = Object(owner) as { raw?: object; env?: { incoming?: object } };
+  return contexts.get(raw as object) ?? contexts.get(env?.incoming as object);
+}
 
 /** Runs work without the context of the library, or any of the application, as a call of the cluster would. */
 export const runDetached = AsyncLocalStorage.snapshot();
@@ -51,14 +58,20 @@ export function findOpenTransaction(): OwnTransaction | undefined {
   return [batch, local].find((one) => one?.isOpen);
 }
 
-/** The id of the current transaction. The cluster knows it once a step has run. */
-export function getXid(): string | undefined {
-  return readContext().transaction?.xid;
+/**
+ * The id of the transaction of a `tx` or a request, or else of the asynchronous context. The cluster knows it once a
+ * step has run.
+ */
+export function getXid(txOrRequest?: object): string | undefined {
+  return (findContext(txOrRequest) ?? readContext()).transaction?.xid;
 }
 
-/** A text that is the same in one call of a step and in its callbacks, for use as an idempotency key. */
-export function getStepId(): string | undefined {
-  return readContext().local?.step?.key.branch;
+/**
+ * A text that is the same in one call of a step and in its callbacks, for use as an idempotency key. Give it the step's
+ * `tx` in the callback of a pool or a shared queue, which may run in the asynchronous context of another step.
+ */
+export function getStepId(tx?: object): string | undefined {
+  return (findContext(tx) ?? readContext()).local?.step?.key.branch;
 }
 
 /** Holds a value that is loaded when it is first needed. A failure is not remembered. */

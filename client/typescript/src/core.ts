@@ -51,6 +51,8 @@ export class Core<Tx> {
   callsServices = false;
   /** The probe has shown that the cluster reaches the service's URL. */
   isReachable = false;
+  /** A test may move the clock, so the age of a signature does not count. */
+  hasFixture = false;
   /** Ends the pause before the next probe. */
   wakeProbe: (() => void) | undefined;
   readonly stop = new AbortController();

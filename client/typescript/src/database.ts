@@ -24,7 +24,12 @@ export interface Connection<Tx> {
   /** What the adapter has seen of the statements of those functions. */
   watch?: Watch;
   query: Query;
-  /** Ends the transaction and releases the connection, even if it fails. The library calls it once. */
+  /** Runs the ORM's hooks that precede a commit. They count as a part of the application's function. */
+  flush?: () => Promise<void>;
+  /**
+   * Ends the transaction and releases the connection, even if it fails. The library calls it once. A commit that fails
+   * throws `CommitFailed` if its outcome is known.
+   */
   end(how: "commit" | "rollback"): Promise<void>;
   /** Replaces `end()`: it runs a last statement, and commits in the same round trip unless that fails. */
   commitAfter?: (statement: string, values: unknown[]) => Promise<void>;

@@ -1,3 +1,5 @@
+import { clearTimeout, setTimeout } from "./clock.js";
+
 // Starts `assentd dev` for the fixture.
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";

@@ -1,5 +1,11 @@
+import { shareClass } from "./copies.js";
+
 /** A refusal by the cluster or the library. The manual lists the codes. */
 export class AssentError extends Error {
+  static {
+    shareClass(this, "AssentError");
+  }
+
   override name = "AssentError";
 
   constructor(
@@ -16,6 +22,10 @@ export class AssentError extends Error {
 
 /** The transaction has not committed and never will, so it may be repeated. `cause` says why. */
 export class RolledBack extends Error {
+  static {
+    shareClass(this, "RolledBack");
+  }
+
   override name = "RolledBack";
 
   constructor(
@@ -28,6 +38,10 @@ export class RolledBack extends Error {
 
 /** A transaction or request may have taken effect. Do not simply repeat it. */
 export class OutcomeUnknown extends Error {
+  static {
+    shareClass(this, "OutcomeUnknown");
+  }
+
   override name = "OutcomeUnknown";
 
   constructor(
@@ -47,11 +61,19 @@ export class EndedByWork extends Error {
 
 /** What the action of a receiver or of `handleStep()` throws to decline its step, and a call of a process to decline. */
 export class Refused extends Error {
+  static {
+    shareClass(this, "Refused");
+  }
+
   override name = "Refused";
 }
 
 /** A call of a process has failed for good, and its steps are compensated. */
 export class CallFailed extends Error {
+  static {
+    shareClass(this, "CallFailed");
+  }
+
   override name = "CallFailed";
 
   constructor(
@@ -67,6 +89,10 @@ export class CallFailed extends Error {
 
 /** A process has waited for a signal in vain. */
 export class WaitTimedOut extends Error {
+  static {
+    shareClass(this, "WaitTimedOut");
+  }
+
   override name = "WaitTimedOut";
 
   constructor(readonly signalName: string) {
@@ -74,18 +100,25 @@ export class WaitTimedOut extends Error {
   }
 }
 
+/** Returns the error and its causes, the innermost last. */
+export function listCauses(error: unknown): unknown[] {
+  const causes = [error];
+  for (let cause = error; isError(cause) && isError(cause.cause) && !causes.includes(cause.cause); cause = cause.cause)
+    causes.push(cause.cause);
+  return causes;
+}
+
 /** Whether the error is a `Refused`, or is caused by one. */
 export function isRefusal(error: unknown): boolean {
-  const seen = new Set<Error>();
-  for (let cause = error; cause instanceof Error && !seen.has(cause); cause = cause.cause) {
-    if (cause instanceof Refused) return true;
-    seen.add(cause);
-  }
-  return false;
+  return listCauses(error).some((cause) => cause instanceof Refused);
+}
+
+function isError(value: unknown): value is Error {
+  return value instanceof Error || Error.isError(value); // a test runner has a realm of its own
 }
 
 export function describe(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }
 
 export function hasCode(error: unknown, ...codes: string[]): boolean {

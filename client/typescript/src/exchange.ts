@@ -2,6 +2,7 @@ import http from "node:http";
 import https from "node:https";
 import { urlToHttpOptions } from "node:url";
 
+import { clearTimeout, performance, setTimeout } from "./clock.js";
 import type { Settings } from "./config.js";
 import { AssentError } from "./errors.js";
 

@@ -1,5 +1,6 @@
 import { parseBaseUrl, suggestFixture } from "./config.js";
-import { readContext } from "./context.js";
+import type { Core } from "./core.js";
+import { runForOwner } from "./owner.js";
 import { signRequest } from "./signature.js";
 import type { Transaction } from "./transaction.js";
 import { readVote } from "./vote.js";
@@ -21,17 +22,20 @@ function buildHeaders(transaction: Transaction, id: string, key: string, request
   return headers;
 }
 
-export function createFetch(keys: string[], services: string[], send: typeof fetch): typeof fetch {
-  const [key] = keys;
+/** A `fetch` whose request joins the transaction of a caller's `tx`, or of a request that has passed the middleware. */
+export type JoinedFetch = (
+  input: string | URL | Request,
+  init: RequestInit | undefined,
+  txOrRequest: object,
+) => Promise<Response>;
+
+export function createFetch<Tx>(core: Core<Tx>, services: string[], send: typeof fetch): JoinedFetch {
+  const [key] = core.client.settings.keys;
   if (!key)
     throw new TypeError(`set ASSENT_PROPAGATION_KEY, which signs the requests to other services${suggestFixture()}`);
   const bases = services.map((service) => `${parseBaseUrl(service, "the URL of a service")}/`);
-  return async (input, init) => {
-    const { transaction, isExplicit } = readContext();
-    if (!transaction) return send(input, init);
-    const { origin, pathname } = new URL(input instanceof Request ? input.url : input);
-    if (!bases.some((base) => `${origin}${pathname}/`.startsWith(base))) return send(input, init);
-    return transaction.run(isExplicit, async () => {
+  const join = (transaction: Transaction, input: string | URL | Request, init?: RequestInit): Promise<Response> =>
+    transaction.run(async () => {
       const [id, request] = [transaction.chooseRequestId(), new Request(input, init)];
       const headers = buildHeaders(transaction, id, key, request);
       // The signal of a Request follows the given one only while that Request is referenced.
@@ -52,5 +56,11 @@ export function createFetch(keys: string[], services: string[], send: typeof fet
       if (!transaction.isEnded) await readVote(transaction, id, request.method, response);
       return response;
     });
+  return async (input, init, owner) => {
+    const { origin, pathname } = new URL(input instanceof Request ? input.url : input);
+    if (!bases.some((base) => `${origin}${pathname}/`.startsWith(base))) return send(input, init);
+    return runForOwner(core.database, owner, `a request to ${origin}`, (transaction) =>
+      transaction ? join(transaction, input, init) : send(input, init),
+    );
   };
 }

@@ -1,7 +1,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Core } from "./core.js";
-import { readHeader, readId } from "./signature.js";
+import { UnknownField } from "./fields.js";
+import { ExpiredSignature, readHeader, readId } from "./signature.js";
 import { continueTrace } from "./trace.js";
 
 const MAX_BODY_BYTES = 8 << 20;
@@ -49,11 +50,13 @@ export async function serveCall<Tx>(
 ): Promise<void> {
   const handling = readBody(request).then((body) => continueTrace(request.headers, () => handle(body)));
   const answer = await core.track(handling).catch((error: unknown): Answer => {
+    if (error instanceof ExpiredSignature) return [401, error.message];
     const [op, xid] = [readHeader(request.headers, "op"), readId(request.headers, "xid")];
     core.client.settings.log(
       `assent: the ${JSON.stringify(op)} of ${what} has failed for ${JSON.stringify(xid)}`,
       error,
     );
+    if (error instanceof UnknownField) return [500, `${what}: ${error.message}`];
     return [500, `a callback of ${what} has failed; see the service's log`]; // the error may have business data
   });
   try {

@@ -1,3 +1,4 @@
+export { CommitFailed } from "./boundary.js";
 export type { CallOptions } from "./call.js";
 export type { TransactionOptions } from "./caller.js";
 export { type Acknowledgement, Client, type Plan, type RequestOptions, type State } from "./client.js";
@@ -14,6 +15,8 @@ export {
   wrapDatabase,
 } from "./database.js";
 export { AssentError, CallFailed, OutcomeUnknown, Refused, RolledBack, WaitTimedOut } from "./errors.js";
+export type { JoinedFetch } from "./fetch.js";
+export type { Fields } from "./fields.js";
 export type { StepHandlers } from "./guard.js";
 export type { JournalEntry, Recorded } from "./journal.js";
 export type { SendOptions } from "./outbox.js";

@@ -1,8 +1,8 @@
 import type { Cluster, Fields } from "./client.js";
-import { describe, hasCode } from "./errors.js";
+import { hasCode } from "./errors.js";
+import { describeFailure } from "./failure.js";
 import type { RowKey } from "./local.js";
 import { copyJson } from "./step.js";
-import { shortenFailure } from "./transaction.js";
 
 const MAX_VALUE_BYTES = 64 * 1024;
 /** `JSON.stringify()` escapes only those surrogates that lack their other half. */
@@ -34,10 +34,6 @@ export function copyValue<T>(value: T, what: string): Recorded<T> {
     throw new RangeError(`${what} has more than ${MAX_VALUE_BYTES} bytes as JSON`);
   if (LONE_SURROGATE.test(text)) throw new TypeError(`${what} has a text with half of a surrogate pair`);
   return copy as Recorded<T>;
-}
-
-export function describeFailure(error: unknown): string {
-  return shortenFailure(describe(error)) || "an error without a message";
 }
 
 /** The journal of a process, as one run knows and extends it. */

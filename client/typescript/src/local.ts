@@ -1,4 +1,6 @@
-import { runInContext } from "./context.js";
+import { CommitFailed, skipStaleConnections } from "./boundary.js";
+import type { Client } from "./client.js";
+import { type Context, contexts, readContext, runInContext } from "./context.js";
 import {
   type Connection,
   type Database,
@@ -9,7 +11,6 @@ import {
   type Rows,
 } from "./database.js";
 import { EndedByWork } from "./errors.js";
-import type { Transaction } from "./transaction.js";
 import { Watch } from "./watch.js";
 
 /** The states of a guard row. While the work that leads to a state runs, the row has its negative. */
@@ -38,11 +39,9 @@ export interface Proof {
   failure: string;
 }
 
-/** By the objects that the application's functions get, and by their watches. */
-const locals = new WeakMap<object, Local<unknown>>();
-
+/** By the object that the application's function gets, or by its watch. */
 export function findLocal(owner: unknown): Local<unknown> | undefined {
-  return locals.get(owner as object);
+  return contexts.get(owner as object)?.local;
 }
 
 /** Gives the row a state whose negative it has had since before the work. A `result` is JSON. */
@@ -55,55 +54,69 @@ export function describeFinish({ xid, branch }: RowKey, state: number, result?: 
   };
 }
 
+/** Whose transaction it is. */
+interface Host<Tx> {
+  database: Database<Tx>;
+  client: Client;
+}
+
 /** A database transaction, with the statements on its guard rows. */
 export class Local<Tx> {
   /** Of a step or callback. */
   step?: { key: RowKey; role: "step" | "confirm" | "cancel" };
-  /** Of a caller. */
-  transaction?: Transaction;
+  /** A caller adds its global transaction. */
+  readonly context: Context = { ...readContext(), transaction: undefined, local: this, batch: undefined };
   /** The last statement before the commit. */
   proof?: Proof;
   /** What the outbox does around the commit. */
   beforeCommit: (() => Promise<unknown>)[] = [];
   afterCommit: (() => void)[] = [];
   isOpen = true;
+  readonly database: Database<unknown>;
   readonly isPostgresql: boolean;
   readonly watch: Watch;
   #queue: Promise<unknown> | undefined;
 
   private constructor(
-    readonly database: Database<unknown>,
+    private readonly host: Host<unknown>,
     private readonly connection: Connection<Tx>,
   ) {
-    this.isPostgresql = database.dialect === "postgresql";
+    this.database = host.database;
+    this.isPostgresql = host.database.dialect === "postgresql";
     this.watch = connection.watch ?? new Watch();
-    locals.set(this.watch, this).set(Object(connection.tx) as object, this);
+    contexts.set(this.watch, this.context).set(Object(connection.tx) as object, this.context);
   }
 
-  static async begin<Tx>(database: Database<Tx>, pool: PoolName, isolation?: Isolation): Promise<Local<Tx>> {
+  /** Begins a transaction in the pool for callers. */
+  static begin<Tx>(host: Host<Tx>, isolation?: Isolation): Promise<Local<Tx>> {
+    return skipStaleConnections(() => Local.#open(host, "callers", isolation));
+  }
+
+  static async #open<Tx>(host: Host<Tx>, pool: PoolName, isolation?: Isolation): Promise<Local<Tx>> {
     if (isolation && !ISOLATIONS.includes(isolation))
       throw new TypeError(`the isolation level must be one of: ${ISOLATIONS.join(", ")}`);
-    return new Local(database, await database.begin(pool, isolation));
+    return new Local(host, await host.database.begin(pool, isolation));
   }
 
   /**
    * Runs `work` in the pool for steps, and commits unless it throws. The work is outside any global transaction, so
    * it never waits for a second connection of that pool.
    */
-  static async run<Tx, T>(
-    database: Database<Tx>,
-    work: (local: Local<Tx>) => Promise<T>,
-    isolation?: Isolation,
-  ): Promise<T> {
-    const local = await Local.begin(database, "steps", isolation);
-    try {
-      const result = await runInContext({ transaction: undefined, local, batch: undefined }, () => work(local));
-      await local.prepareCommit();
-      await local.commit();
-      return result;
-    } finally {
-      await local.rollback();
-    }
+  static run<Tx, T>(host: Host<Tx>, work: (local: Local<Tx>) => Promise<T>, isolation?: Isolation): Promise<T> {
+    // BEGIN may travel with the first statement, which is the library's.
+    return skipStaleConnections(async () => {
+      const local = await Local.#open(host, "steps", isolation);
+      try {
+        const result = await runInContext(local.context, () => work(local));
+        await local.prepareCommit();
+        await local.commit().catch((error: unknown) => {
+          throw error instanceof CommitFailed ? error.cause : error;
+        });
+        return result;
+      } finally {
+        await local.rollback();
+      }
+    });
   }
 
   get tx(): Tx {
@@ -137,11 +150,8 @@ export class Local<Tx> {
     watch.isLent = true;
     try {
       const result = await work(this.connection.tx);
-      while (this.#queue) {
-        const queue = this.#queue;
-        await queue;
-        if (queue === this.#queue) this.#queue = undefined;
-      }
+      await this.#drainQueue();
+      if (this.connection.flush) await this.connection.flush().then(() => this.#drainQueue());
       await watch.close();
       if (watch.refusal) throw watch.refusal;
       if (watch.hasEnded) throw new Error("it has run COMMIT or ROLLBACK");
@@ -152,6 +162,14 @@ export class Local<Tx> {
       await this.#queue;
       if (needsSavepoint && (await this.#hasLostSavepoint())) watch.hasEnded = true;
       throw watch.hasEnded ? new EndedByWork(error) : error;
+    }
+  }
+
+  async #drainQueue(): Promise<void> {
+    while (this.#queue) {
+      const queue = this.#queue;
+      await queue;
+      if (queue === this.#queue) this.#queue = undefined;
     }
   }
 
@@ -172,20 +190,26 @@ export class Local<Tx> {
     if (this.proof && !this.connection.commitAfter) await this.prove(this.proof);
   }
 
+  /** Throws `CommitFailed` only if the work has certainly not committed. */
   async commit(): Promise<void> {
-    const { proof, connection } = this;
     this.isOpen = false;
-    if (proof && connection.commitAfter) {
-      const statement = proof.statement.includes("returning") ? proof.statement : `${proof.statement} returning 1`;
-      await connection
-        .commitAfter(`with changed as (${statement}) select 1 / count(*) from changed`, proof.values)
-        .catch((cause: unknown) => {
-          throw (cause as { code?: string }).code === "22012" ? new Error(proof.failure, { cause }) : cause;
-        });
-    } else {
-      await connection.end("commit");
-    }
+    await this.#sendCommit().catch((error: unknown) => {
+      if (!(error instanceof CommitFailed && error.hasCommitted)) throw error;
+      this.host.client.settings.log("assent: a transaction has committed, but a later hook has failed", error.cause);
+    });
     for (const hook of this.afterCommit) hook();
+  }
+
+  async #sendCommit(): Promise<void> {
+    const { proof, connection } = this;
+    if (!proof || !connection.commitAfter) return connection.end("commit");
+    const statement = proof.statement.includes("returning") ? proof.statement : `${proof.statement} returning 1`;
+    await connection
+      .commitAfter(`with changed as (${statement}) select 1 / count(*) from changed`, proof.values)
+      .catch((error: unknown) => {
+        const cause = error instanceof CommitFailed ? (error.cause as { code?: string }) : undefined;
+        throw cause?.code === "22012" ? new CommitFailed(new Error(proof.failure), false) : error;
+      });
   }
 
   /** Does nothing after a commit, and never throws. */

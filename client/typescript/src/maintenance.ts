@@ -1,5 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
+import { performance, sleep } from "./clock.js";
 import type { Core } from "./core.js";
 import { hasCode } from "./errors.js";
 import { signLines } from "./signature.js";

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { unescape } from "node:querystring";
 
 import { serveCallback } from "./callback.js";
+import { performance } from "./clock.js";
 import { type Context, contexts, runInContext } from "./context.js";
 import { CALLER_NAME, type Core } from "./core.js";
 import { listTargets, readTarget, respond } from "./http.js";
@@ -88,7 +89,6 @@ export function serveRequest<Tx>(
     transaction: undefined,
     local: undefined,
     batch: undefined,
-    isExplicit: false,
   };
   const target = method === "POST" ? readTarget(request) : "";
   const [name, receiver] = [CALLBACK.exec(target)?.[1], core.receivers.get(target.split("?", 1)[0] ?? "")];

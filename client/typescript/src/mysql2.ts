@@ -1,5 +1,6 @@
 import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket, TypeCast } from "mysql2/promise";
 
+import { explainBegin, explainCommit, RESUME_AUTOCOMMIT, suspendAutocommit } from "./boundary.js";
 import {
   checkPools,
   type Connection,
@@ -7,6 +8,7 @@ import {
   describeLogin,
   type Isolation,
   type Login,
+  type Query,
   type Rows,
 } from "./database.js";
 import { overrideMembers, Watch } from "./watch.js";
@@ -61,22 +63,29 @@ function guardConnection(connection: PoolConnection, watch: Watch): PoolConnecti
 
 async function beginTransaction(pool: Pool, isolation?: Isolation): Promise<Connection<PoolConnection>> {
   const connection = await pool.getConnection();
-  const runOrDiscard = (statement: string): Promise<unknown> =>
-    connection.query(statement).catch((error: unknown) => {
-      connection.destroy();
-      throw error;
-    });
-  // After a deadlock, the statements that follow must not commit by themselves.
-  await runOrDiscard("set autocommit = 0");
-  if (isolation) await runOrDiscard(`set transaction isolation level ${isolation}`);
+  const query: Query = (statement, values) => runQuery(connection, statement, values);
+  const discard = (error: unknown): never => {
+    connection.destroy();
+    throw error;
+  };
+  const begin = async (): Promise<boolean> => {
+    const isSuspended = await suspendAutocommit("mysql", query);
+    if (isolation) await query(`set transaction isolation level ${isolation}`);
+    if (!isSuspended) await query("start transaction"); // the connection's last user may have left a snapshot
+    return isSuspended;
+  };
+  const isSuspended = await begin().catch(async (error: unknown) => discard(await explainBegin(error, query)));
   const watch = new Watch();
   return {
     tx: guardConnection(connection, watch),
     watch,
-    query: (statement, values) => runQuery(connection, statement, values),
+    query,
     async end(how): Promise<void> {
-      if (how === "rollback") await runOrDiscard(how);
-      await runOrDiscard("set autocommit = 1"); // this commits
+      if (how === "rollback") await query(how).catch(discard);
+      if (isSuspended || how === "commit")
+        await query(isSuspended ? RESUME_AUTOCOMMIT : how).catch(async (error: unknown) =>
+          discard(await explainCommit(error, query)),
+        );
       connection.release();
     },
   };

@@ -1,12 +1,12 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import type { Plan } from "./client.js";
+import { setTimeout, sleep } from "./clock.js";
 import { findOpenTransaction, readContext, runInContext } from "./context.js";
 import type { Core } from "./core.js";
 import { type Query, readText } from "./database.js";
 import { AssentError, describe, hasCode } from "./errors.js";
 import { findLocal, type Local, STATE } from "./local.js";
 import { deriveSenderKey, drawId, signPlan } from "./signature.js";
+import { collectTrace } from "./trace.js";
 
 const CREATE_TIMEOUT_MS = 2000;
 const NOTIFY_PAUSE_MS = 200;
@@ -168,8 +168,7 @@ export class Outbox<Tx> {
       throw new RangeError("the key of a message needs 1 to 128 bytes without control characters");
     const bytes = payload instanceof Uint8Array ? Buffer.from(payload) : null;
     const text = bytes || (payload === null && key !== undefined) ? null : JSON.stringify(payload ?? null);
-    const trace: Record<string, string> = {};
-    this.core.client.settings.injectTrace(trace);
+    const trace = collectTrace(this.core.client.settings.injectTrace);
     return { url, key, text, bytes, delayMs, headers: JSON.stringify({ ...trace, ...headers }) };
   }
 

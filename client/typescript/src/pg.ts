@@ -2,6 +2,7 @@ import { AsyncResource } from "node:async_hooks";
 
 import type { Client, ClientBase, CustomTypesConfig, Pool, PoolClient, QueryResult } from "pg";
 
+import { CommitFailed, explainBegin, explainCommit } from "./boundary.js";
 import {
   checkPools,
   type Connection,
@@ -61,14 +62,17 @@ async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isola
   const client = await pool.connect();
   const ignoreError = (): void => undefined; // the next statement reports it; without a listener the process would end
   client.on("error", ignoreError);
-  const runOrDiscard = (text: string): Promise<{ command: string }> =>
-    runQuery(client, text).catch((error: unknown) => {
-      client.release(true);
-      throw error;
-    });
+  const run = (text: string): ReturnType<typeof runQuery> => runQuery(client, text);
+  const discard = (error: unknown): never => {
+    client.release(true);
+    throw error;
+  };
+  const failBegin = async (error: unknown): Promise<never> => {
+    throw await explainBegin(error, run);
+  };
   let begin = isolation ? `begin isolation level ${isolation};` : "begin;"; // empty once it has been sent
   if (!mayDefer) {
-    await runOrDiscard(begin);
+    await run(begin).catch(failBegin).catch(discard);
     begin = "";
   }
   const watch = new Watch();
@@ -83,11 +87,14 @@ async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isola
   const protocol = (client as Partial<Client>).connection; // pg-native has none
   protocol?.prependListener("readyForQuery", noteStatus).on("commandComplete", noteCommand);
   if (protocol) watch.hasEnded = false;
-  const end = async (text: string): Promise<string> => {
+  const end = async (text: string, how: string): Promise<void> => {
     protocol?.off("readyForQuery", noteStatus).off("commandComplete", noteCommand);
-    const { command } = await runOrDiscard(text);
+    const { command } = await run(text).catch(async (error: unknown) =>
+      discard(how === "commit" ? await explainCommit(error, run) : error),
+    );
     client.off("error", ignoreError).release();
-    return command.toLowerCase();
+    if (command.toLowerCase() !== how)
+      throw new CommitFailed(new Error("PostgreSQL has rolled back, because a statement had failed"), false);
   };
   return {
     tx: guardClient(client, watch),
@@ -96,14 +103,10 @@ async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isola
       if (!begin) return runQuery(client, numberValues("postgresql", statement), values);
       const text = begin + inlineValues(client, statement, values);
       begin = "";
-      return runQuery(client, text);
+      return run(text).catch(failBegin);
     },
-    async end(how): Promise<void> {
-      if ((await end(how)) !== how) throw new Error("PostgreSQL has rolled back, because a statement had failed");
-    },
-    async commitAfter(statement, values): Promise<void> {
-      await end(`${inlineValues(client, statement, values)}; commit`);
-    },
+    end: (how) => end(how, how),
+    commitAfter: (statement, values) => end(`${inlineValues(client, statement, values)}; commit`, "commit"),
   };
 }
 

@@ -1,5 +1,7 @@
+import { CommitFailed, StaleConnection } from "./boundary.js";
 import { checkPools, type Database, type Dialect, numberValues, type Query } from "./database.js";
-import { holdTransaction } from "./orm.js";
+import { describe } from "./errors.js";
+import { type Explanations, holdTransaction } from "./orm.js";
 import { Watch } from "./watch.js";
 
 /** Marks the library's statements, which pass the same extension as those of the application. */
@@ -29,6 +31,37 @@ interface Operation {
   query: (args: unknown) => Promise<unknown>;
 }
 
+/** How Prisma's driver adapters describe an error. It has `originalCode` if the driver has classified it. */
+interface DriverError {
+  kind?: string;
+  originalCode?: string;
+  severity?: string;
+  state?: string;
+}
+
+function readDriverError(error: unknown): DriverError {
+  type Wrapper = { cause?: DriverError; meta?: { driverAdapterError?: Wrapper } };
+  const { cause, meta } = Object(error) as Wrapper;
+  return meta?.driverAdapterError?.cause ?? cause ?? {};
+}
+
+/** Prisma has released the connection by then, so only its account of the failed statement is left. */
+const EXPLANATIONS: Explanations = {
+  begin(error) {
+    const { kind, originalCode, state } = readDriverError(error);
+    const isClosed = kind === "ConnectionClosed" || originalCode === "57P01" || state === "08S01";
+    return isClosed || /Connection terminated unexpectedly|ECONNRESET|EPIPE/.test(describe(error))
+      ? new StaleConnection(error)
+      : error;
+  },
+  commit(error) {
+    // Prisma has kinds of its own for conflicts and constraints. PostgreSQL's ERROR, unlike FATAL, keeps the session.
+    const { kind = "", severity } = readDriverError(error);
+    const isRefusal = severity === "ERROR" || /(Conflict|Violation)$/.test(kind);
+    return isRefusal ? new CommitFailed(error, false) : error;
+  },
+};
+
 function buildQuery(dialect: Dialect, tx: Client): Query {
   return async (statement, values = []) => {
     const sql = OWN + numberValues(dialect, statement);
@@ -57,15 +90,14 @@ export function adaptPrisma<Given extends { $transaction: unknown }>(
   return {
     dialect,
     begin: (pool, isolation) =>
-      holdTransaction(dialect, (hold) => {
+      holdTransaction(dialect, (hold, explain) => {
         const watch = new Watch();
         watch.hasSavepoint = true; // no extension sees that of a nested transaction
         const client = extendClient((pool === "steps" ? steps : callers) as unknown as Client, watch);
         const options = { maxWait: NO_LIMIT_MS, timeout: NO_LIMIT_MS, isolationLevel: isolation && LEVELS[isolation] };
-        return client.$transaction(
-          (tx) => hold({ tx: tx as unknown as Given, watch, query: buildQuery(dialect, tx) }),
-          options,
-        );
+        return client
+          .$transaction((tx) => hold({ tx: tx as unknown as Given, watch, query: buildQuery(dialect, tx) }), options)
+          .catch((error: unknown) => explain(error, EXPLANATIONS));
       }),
     resolve(given): Promise<{ query: Query; watch: Watch | undefined }> {
       const tx = given as unknown as Client;

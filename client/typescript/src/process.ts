@@ -1,7 +1,8 @@
 // The declaration of a process, and what starts, signals, cancels and reads one.
 import type { Fields } from "./client.js";
 import { type Core, describeMissingUrl, isDeclarable, PROCESS_NAME } from "./core.js";
-import { copyValue, describeFailure, Journal, type JournalEntry, type Recorded } from "./journal.js";
+import { describeFailure } from "./failure.js";
+import { copyValue, Journal, type JournalEntry, type Recorded } from "./journal.js";
 import type { RowKey } from "./local.js";
 import { isName, type Outbox } from "./outbox.js";
 import { Replay, type Run } from "./run.js";

@@ -76,8 +76,8 @@ export function serveReceiver<Tx>(
     const senderKeys = keys.map((key) => deriveSenderKey(key, xid));
     const isTrusted =
       receiver.acceptsUnsigned ||
-      verifyCall("sender-signature", senderKeys, targets, headers, body) ||
-      verifyCall("signature", receiver.secrets ?? [], targets, headers, body);
+      verifyCall("sender-signature", senderKeys, targets, headers, body, !core.hasFixture) ||
+      verifyCall("signature", receiver.secrets ?? [], targets, headers, body, !core.hasFixture);
     if (!isTrusted) return [401, "the call is not signed with ASSENT_PROPAGATION_KEY or a secret of this receiver"];
     const [key, op] = [buildKey(headers), readHeader(headers, "op")];
     if (!xid || !key.branch || !["action", "compensate"].includes(op) || !/^\d*$/.test(readHeader(headers, "token")))
@@ -87,7 +87,7 @@ export function serveReceiver<Tx>(
     const envelope = readEnvelope(headers, body, JSON_TYPE.test(headers["content-type"] ?? "application/json"));
     await core.table.locate();
     try {
-      const outcome = await Local.run(core.database, (local) =>
+      const outcome = await Local.run(core, (local) =>
         runCall(local, key, headers, completeHandlers(receiver), envelope),
       );
       if (outcome?.outcome !== "success") return [409, outcome?.error ?? "a later call has overtaken this one"];

@@ -4,14 +4,15 @@ import { mkdtempDisposable, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Fields } from "./client.js";
+import { performance, sleep } from "./clock.js";
 import type { Core } from "./core.js";
 import { formatAddress, type Login, readText } from "./database.js";
 import { Local } from "./local.js";
 
 const LOCK_PAUSE_MS = 50;
+const MAX_LOCK_WAIT_MS = 600_000;
 const SQLITE_BUSY = 5;
 
 /**
@@ -21,7 +22,8 @@ const SQLITE_BUSY = 5;
 export async function lockAmongFiles(name: string, cleanup: AsyncDisposableStack): Promise<void> {
   const hash = createHash("sha256").update(`${process.getuid?.()} ${name}`).digest("hex").slice(0, 16);
   const file = cleanup.use(new DatabaseSync(join(tmpdir(), `assent-test-${hash}.lock`)));
-  for (;;) {
+  const deadline = performance.now() + MAX_LOCK_WAIT_MS;
+  while (performance.now() < deadline) {
     try {
       return file.exec("begin immediate");
     } catch (error) {
@@ -29,6 +31,7 @@ export async function lockAmongFiles(name: string, cleanup: AsyncDisposableStack
     }
     await sleep(LOCK_PAUSE_MS);
   }
+  throw new Error(`another test process has been using ${name} for 10 minutes: give each worker one of its own`);
 }
 
 function parseLogin(text: string, isPostgresql: boolean): Login {
@@ -42,9 +45,9 @@ function parseLogin(text: string, isPostgresql: boolean): Login {
   };
 }
 
-async function readKind({ database }: Core<unknown>): Promise<string> {
-  if (database.dialect === "postgresql") return "postgresql";
-  const row = await Local.run(database, (local) => local.readRow("select version() as version"));
+async function readKind(core: Core<unknown>): Promise<string> {
+  if (core.database.dialect === "postgresql") return "postgresql";
+  const row = await Local.run(core, (local) => local.readRow("select version() as version"));
   return /mariadb/i.test(readText(row?.version)) ? "mariadb" : "mysql";
 }
 

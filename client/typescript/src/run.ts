@@ -1,12 +1,12 @@
 // One run of a process: it replays the journal, and then adds to it.
-import { setImmediate as yieldToEventLoop } from "node:timers/promises";
-
 import { attemptCall, type CallOptions } from "./call.js";
 import type { Fields } from "./client.js";
+import { performance, yieldToEventLoop } from "./clock.js";
 import { findOpenTransaction } from "./context.js";
 import { type Core, isDeclarable } from "./core.js";
 import { CallFailed, isRefusal, WaitTimedOut } from "./errors.js";
-import { copyValue, describeFailure, type Entry, type Journal, type Recorded } from "./journal.js";
+import { describeFailure } from "./failure.js";
+import { copyValue, type Entry, type Journal, type Recorded } from "./journal.js";
 import type { ProcessDeclaration } from "./process.js";
 
 const MAX_RUN_MS = 3000;

@@ -8,7 +8,7 @@ import { consumeMessage, type ConsumeOptions, handleStep, type MessageHeaders } 
 import { readContext, runDetached } from "./context.js";
 import { Core, cores } from "./core.js";
 import type { Database } from "./database.js";
-import { createFetch } from "./fetch.js";
+import { createFetch, type JoinedFetch } from "./fetch.js";
 import type { StepHandlers } from "./guard.js";
 import { probeUrl, pruneRegularly } from "./maintenance.js";
 import { serveRequest } from "./middleware.js";
@@ -16,7 +16,6 @@ import { Outbox, type SendOptions } from "./outbox.js";
 import { type Process, ProcessDeclaration, type ProcessOptions } from "./process.js";
 import { declareReceiver, type Receiver, type ReceiverOptions } from "./receiver.js";
 import { declareStep, type Step, type StepOptions } from "./step.js";
-import { runWithin } from "./within.js";
 
 /** Runs the steps, the callers and the outbox of one database. */
 export class Service<Tx> {
@@ -73,11 +72,6 @@ export class Service<Tx> {
     declareReceiver(this.#core, path, options as Receiver<Tx>);
   }
 
-  /** Runs `work` as part of a request or a caller's transaction, where a callback has lost the asynchronous context. */
-  runWithin<T>(requestOrTx: object, work: () => T): Promise<Awaited<T>> {
-    return runWithin(this.#core, requestOrTx, work);
-  }
-
   /**
    * Runs `work` in a database transaction, whose commit decides all steps that it calls, here and in other services.
    * Without a step it never contacts the cluster.
@@ -111,10 +105,13 @@ export class Service<Tx> {
     serveRequest(this.#core, request.raw, reply.raw, done);
   };
 
-  /** Returns a `fetch` whose requests below these URLs join the current transaction, and follow no redirect then. */
-  createFetch(services: string[], send: typeof fetch = fetch): typeof fetch {
+  /**
+   * Returns a `fetch` whose requests below these URLs join the transaction of its third argument, and follow no redirect
+   * then. They join nothing if that is the `tx` of a step, or a request that has no transaction.
+   */
+  createFetch(services: string[], send: typeof fetch = fetch): JoinedFetch {
     this.#core.callsServices = true;
-    return createFetch(this.client.settings.keys, services, send);
+    return createFetch(this.#core, services, send);
   }
 
   /**

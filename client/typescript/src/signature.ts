@@ -71,18 +71,26 @@ export function signCallback(
   return signLines(key, [sentMs, "POST", path, ...SIGNED_HEADERS.map((name) => readHeader(headers, name))], body);
 }
 
-/** Whether the header `Assent-NAME` is a recent signature of a call to one of `paths`, with one of `keys`. */
+/** Whether the header `Assent-NAME` is the signature of a call to one of `paths`, with one of `keys`. */
 export function verifyCall(
   name: "signature" | "sender-signature",
   keys: string[],
   paths: string[],
   headers: IncomingHttpHeaders,
   body: Uint8Array,
+  checksAge: boolean,
 ): boolean {
   const [, sentMs, hash] = /^t=(\d{1,16}),(?:.*,)?v3=([0-9a-f]{64})/.exec(readHeader(headers, name)) ?? [];
-  if (!sentMs || !hash || Math.abs(Date.now() - Number(sentMs)) > MAX_SIGNATURE_AGE_MS) return false;
-  return keys.some((key) => paths.some((path) => isSameHash(signCallback(key, sentMs, path, headers, body), hash)));
+  if (!sentMs || !hash) return false;
+  if (!keys.some((key) => paths.some((path) => isSameHash(signCallback(key, sentMs, path, headers, body), hash))))
+    return false;
+  const ageMs = Date.now() - Number(sentMs);
+  if (checksAge && Math.abs(ageMs) > MAX_SIGNATURE_AGE_MS)
+    throw new ExpiredSignature(`the signature is ${Math.round(ageMs / 1000)} s old: check the clocks`);
+  return true;
 }
+
+export class ExpiredSignature extends Error {}
 
 /** The target is decoded, because clients, proxies and servers encode it differently. */
 export function signRequest(key: string, invitation: string, method: string, target: string): string {

@@ -1,11 +1,12 @@
-import { readContext } from "./context.js";
 import { CALLER_NAME, type Core, isDeclarable, PROBE_NAME, PROCESS_NAME } from "./core.js";
 import type { Isolation } from "./database.js";
-import { describe, EndedByWork } from "./errors.js";
+import { EndedByWork } from "./errors.js";
+import { describeFailure } from "./failure.js";
+import { type AnyFields, type FieldsOption, readFields } from "./fields.js";
 import { describeFinish, Local, type RowKey, STATE } from "./local.js";
+import { runForOwner } from "./owner.js";
 import { checkLocation, type Location } from "./table.js";
 import type { Transaction } from "./transaction.js";
-import { runWithin } from "./within.js";
 
 const MAX_RESULT_BYTES = 64 * 1024;
 
@@ -21,7 +22,15 @@ export type Callback<Tx, A, R, HasResult extends boolean = true> = (
   call: HasResult extends true ? Call<A, R> : Omit<Call<A, R>, "result">,
 ) => Promise<unknown>;
 
-export interface StepOptions<Tx, A, R, KeepsResult extends boolean = false> {
+/**
+ * `fields` lists the fields of an argument that has any, and `resultFields` those of a kept result. A callback fails on
+ * a stored field that is not listed, so an old instance leaves the work of a new one alone.
+ */
+export type StepOptions<Tx, A, R, KeepsResult extends boolean = false> = StepSettings<Tx, A, R, KeepsResult> &
+  FieldsOption<"fields", A> &
+  FieldsOption<"resultFields", KeepsResult extends true ? R : undefined>;
+
+interface StepSettings<Tx, A, R, KeepsResult extends boolean> {
   /** The work. It may use only its transaction, which the library commits. Its argument and result must be JSON. */
   action: (tx: Tx, argument: A) => Promise<R>;
   /** Undoes the work if the global transaction rolls back. It is called until it succeeds, and takes effect once. */
@@ -40,14 +49,13 @@ export interface StepOptions<Tx, A, R, KeepsResult extends boolean = false> {
   isolation?: Isolation;
 }
 
-/**
- * Calls a step. `within` names its request or its caller's transaction, where the asynchronous context may be lost. A
- * number there is ignored, so that `map()` can call a step.
- */
-export type Step<A, R> = (argument: A, within?: object | number) => Promise<R>;
+/** Calls a step within the transaction of its caller's `tx`, or of a request that has passed the middleware. */
+export type Step<A, R> = (argument: A, txOrRequest: object) => Promise<R>;
 
-export interface Declaration<Tx> extends StepOptions<Tx, unknown, unknown, true> {
+export interface Declaration<Tx> extends StepSettings<Tx, unknown, unknown, true> {
   names: string[];
+  fields?: AnyFields | undefined;
+  resultFields?: AnyFields | undefined;
 }
 
 function isPlain(value: unknown): boolean {
@@ -81,35 +89,32 @@ export function declareStep<Tx, A, R, KeepsResult extends boolean>(
   options: StepOptions<Tx, A, R, KeepsResult>,
 ): Step<A, R> {
   const names = [name, ...(options.formerNames ?? [])];
+  const declaration = { ...options, names } as Declaration<Tx>;
   for (const one of names) {
     if (!isDeclarable(one) || [CALLER_NAME, PROBE_NAME, PROCESS_NAME].includes(one) || core.steps.has(one)) {
       throw new TypeError(`the name ${one} of a step is taken, or has more than letters, digits and ._-`);
     }
-    core.steps.set(one, { ...options, names } as Declaration<Tx>);
+    core.steps.set(one, declaration);
   }
-  const call = async (argument: A): Promise<R> => {
-    const { transaction, isExplicit } = readContext();
-    if (!transaction)
-      throw new Error(`the step ${name} needs transaction() or a joined request, and cannot run within a step`);
-    return transaction.run(isExplicit, () => {
-      const step = runStep(core, transaction, name, options, copyJson(argument, `the argument of the step ${name}`));
-      return transaction.awaitStep(name, core.track(step));
+  return (argument, owner) =>
+    runForOwner(core.database, owner, `the step ${name}`, async (transaction) => {
+      if (!transaction)
+        throw new Error(`the step ${name} needs transaction() or a joined request, and cannot run within a step`);
+      return transaction.run(() => {
+        const what = `the argument of the step ${name}`;
+        const copy = readFields(copyJson(argument, what), declaration.fields, what);
+        return transaction.awaitStep(name, core.track(runStep(core, transaction, name, declaration, copy)));
+      }) as Promise<R>;
     });
-  };
-  return (argument, within) =>
-    typeof within === "object" ? runWithin(core, within, () => call(argument)) : call(argument);
 }
 
-async function runStep<Tx, A, R>(
+async function runStep<Tx>(
   core: Core<Tx>,
   transaction: Transaction,
   name: string,
-  options: Omit<StepOptions<Tx, A, R>, "compensate" | "confirm" | "keepResult"> & {
-    confirm?: unknown;
-    keepResult?: boolean;
-  },
-  argument: A,
-): Promise<R> {
+  options: Declaration<Tx>,
+  argument: unknown,
+): Promise<unknown> {
   const { keepResult, timeoutMs, isolation } = options;
   const payload = { ...(await core.prepareCallbacks()), argument };
   const keepsInRow = keepResult && (await core.table.canKeepResults());
@@ -118,18 +123,20 @@ async function runStep<Tx, A, R>(
     const confirmUrl = options.confirm ? url : undefined;
     return { step: name, cancelUrl: url, confirmUrl, signingKey, payload, keepResult, timeoutMs };
   });
-  const work = async (local: Local<Tx>): Promise<R> => {
+  const work = async (local: Local<Tx>): Promise<unknown> => {
     local.step = { key, role: "step" };
     if ((await local.put(key, -STATE.done)).state !== STATE.none)
       throw new Error(`the step ${name} was cancelled before it could run`);
     const result = await local.lend((tx) => options.action(tx, argument));
-    const kept = keepResult ? { value: copyResult(result) } : undefined;
+    const kept = keepResult
+      ? { value: readFields(copyResult(result), options.resultFields, `the result of the step ${name}`) }
+      : undefined;
     local.proof = describeFinish(key, STATE.done, keepsInRow ? JSON.stringify(kept) : undefined);
     if (kept && !keepsInRow) await transaction.request("POST", "/transaction/branch/change", { ...key, result: kept });
     return result;
   };
-  return Local.run(core.database, work, isolation).catch((error: unknown) => {
-    transaction.failedStep ??= { branch: key.branch, message: describe(error) };
+  return Local.run(core, work, isolation).catch((error: unknown) => {
+    transaction.failedStep ??= { branch: key.branch, message: describeFailure(error) };
     transaction.isHeuristic ||= error instanceof EndedByWork;
     throw error;
   });
@@ -169,18 +176,19 @@ export async function runCallback<Tx>(
     }
     if (role === "confirm") await local.lockConfirms(key.xid);
     await local.set(key, -state);
+    const result = readFields(kept?.value, step.resultFields, "the stored result");
     const call = {
-      argument: payload.argument,
+      argument: readFields(payload.argument, step.fields, "the stored argument"),
       hasCommitted,
       get result(): unknown {
         if (!("resultKind" in body))
           throw new TypeError("the step has not kept its result: declare it with keepResult");
-        return kept?.value;
+        return result;
       },
     };
     await local.lend((tx) => callback(tx, call));
     local.proof = describeFinish(key, state);
     return state;
   };
-  return (await Local.run(core.database, work, step.isolation)) === STATE.compensated;
+  return (await Local.run(core, work, step.isolation)) === STATE.compensated;
 }

@@ -72,8 +72,8 @@ export class GuardTable {
   readonly #hasResults = new Once<boolean>();
 
   constructor(
-    private readonly database: Database<unknown>,
-    private readonly client: Client,
+    readonly database: Database<unknown>,
+    readonly client: Client,
   ) {}
 
   get knownLocation(): Location | undefined {
@@ -81,7 +81,7 @@ export class GuardTable {
   }
 
   #findLocation(): Promise<Location | undefined> {
-    return Local.run(this.database, readLocation).catch(() => undefined);
+    return Local.run(this, readLocation).catch(() => undefined);
   }
 
   /** Creates the table and the database's identity if they are missing. */
@@ -90,11 +90,11 @@ export class GuardTable {
       const found = await this.#findLocation();
       if (found) return found;
       // Another process may create the table at the same time, so only the next statements tell whether it is there.
-      const creation = await Local.run(this.database, (local) => local.query(CREATE[this.database.dialect])).then(
+      const creation = await Local.run(this, (local) => local.query(CREATE[this.database.dialect])).then(
         () => "",
         (error: unknown) => `, and its creation has failed: ${describe(error)}`,
       );
-      return Local.run(this.database, async (local) => {
+      return Local.run(this, async (local) => {
         await local.put({ xid: OWN_XID, branch: "database" }, STATE.none, parseInt(drawHex(12), 16) + 1);
         return (await readLocation(local)) as Location;
       }).catch((cause: unknown) => {
@@ -111,10 +111,7 @@ export class GuardTable {
   canKeepResults(): Promise<boolean> {
     const statement = `select * from assent_branch ${WHERE_KEY}`;
     return this.#hasResults.get(() =>
-      Local.run(
-        this.database,
-        async (local) => "result" in ((await local.readRow(statement, OWN_XID, "database")) ?? {}),
-      ),
+      Local.run(this, async (local) => "result" in ((await local.readRow(statement, OWN_XID, "database")) ?? {})),
     );
   }
 
@@ -128,7 +125,7 @@ export class GuardTable {
   recordCluster(): Promise<RowKey> {
     return this.#clusterRow.get(async () => {
       const key = { xid: OWN_XID, branch: `cluster ${await this.client.readIdentity()}` };
-      await Local.run(this.database, (local) => local.put(key, STATE.none));
+      await Local.run(this, (local) => local.put(key, STATE.none));
       return key;
     });
   }
@@ -138,7 +135,7 @@ export class GuardTable {
     if (!(await this.#findLocation())) return 0;
     const { xid, branch } = await this.recordCluster();
     const { olderThanMs } = await this.client.request<{ olderThanMs: number }>("GET", "/service/prune-age");
-    return Local.run(this.database, async (local) => {
+    return Local.run(this, async (local) => {
       const now = formatSeconds(this.database, "now()"); // the rows are dated by the database's clock
       const take = `update assent_branch set token = ${now} - ?, update_time = now() ${WHERE_KEY}
         and (token = 0 or update_time < now() - interval '1' day)`;
@@ -159,7 +156,7 @@ export class GuardTable {
       and (branch not like 'consumer:%' or token > 0 and ${elapsed} > token)`;
     const page = `select xid, branch from assent_branch where xid >= ? and ${isExpired} order by xid, branch limit ${PAGE_ROWS}`;
     for (let after: string | undefined = ""; age > 0 && after !== undefined && !signal.aborted;) {
-      after = await Local.run(this.database, async (local): Promise<string | undefined> => {
+      after = await Local.run(this, async (local): Promise<string | undefined> => {
         const { rows } = await local.query(page, after);
         for (const { xid, branch } of rows)
           await local.query(`delete from assent_branch ${WHERE_KEY} and ${isExpired}`, readText(xid), readText(branch));

@@ -5,6 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
 import { Client, type Fields } from "./client.js";
+import { setInterval } from "./clock.js";
 import { type Core, findCore } from "./core.js";
 import { startNode } from "./development.js";
 import { respond } from "./http.js";
@@ -44,13 +45,18 @@ export interface SentMessage {
   headers: Record<string, string>;
 }
 
+export interface WaitOptions {
+  /** Declares that callbacks may fail. Otherwise one that keeps failing makes the wait throw its error. */
+  allowFailures?: boolean;
+}
+
 export interface TestNode {
   /** Where the fixture serves the callbacks and receivers of the first service. */
   readonly url: string;
   /** Waits until all that is due has happened, by default for ten seconds. A wait for a date or a signal is not due. */
-  awaitIdle(timeoutMs?: number): Promise<void>;
+  awaitIdle(timeoutMs?: number, options?: WaitOptions): Promise<void>;
   /** Lets that much time pass for the node, meets the deadlines in their order, and waits until it is idle. */
-  skip(ms: number): Promise<void>;
+  skip(ms: number, options?: WaitOptions): Promise<void>;
   /** Waits until the node is idle, and returns the messages of this test. They need no broker. */
   readMessages(): Promise<(SentMessage & { xid: string })[]>;
 }
@@ -101,6 +107,8 @@ async function attachService(
     keys: keys.length > 0 ? keys : KEY.split(",").map((key) => key.trim()),
   });
   cleanup.defer(() => core.client.replaceCluster({ endpoints: [], url, keys: core.client.settings.keys }));
+  core.hasFixture = true;
+  cleanup.defer(() => void (core.hasFixture = false));
   const probe = await core.client.request<{ service: string; error: string }>("POST", "/service/probe", { url });
   core.isReachable = probe.service === nameService(core);
   if (!core.isReachable) throw new Error(`the node cannot reach ${url}, so set callbackHost: ${probe.error}`);
@@ -118,8 +126,10 @@ async function openFixture(
     if (resource && !resources.has(resource))
       resources.set(resource, await describeResource(core, databases[resource], cleanup));
   }
-  const shared = [...resources.values()].map(({ address, database }) => JSON.stringify([address, database]));
-  for (const name of new Set(given ? [given] : shared.sort())) await lockAmongFiles(name, cleanup);
+  const shared = [...resources.values()].map(
+    ({ address, database }) => `the database ${String(database)} at ${String(address)}`,
+  );
+  for (const name of new Set(given ? [`the node ${given}`] : shared.sort())) await lockAmongFiles(name, cleanup);
 
   const endpoints = (given || cleanup.use(await startNode()).endpoints).split(",").map((one) => one.trim());
   const client = new Client({ endpoints: [] });
@@ -150,8 +160,8 @@ async function openFixture(
   return {
     url: cores[0]?.client.settings.url ?? "",
     reset,
-    awaitIdle: (timeoutMs) => command("idle", { timeoutMs }),
-    skip: (ms) => command("skip", { ms }),
+    awaitIdle: (timeoutMs, { allowFailures = false } = {}) => command("idle", { timeoutMs, allowFailures }),
+    skip: (ms, { allowFailures = false } = {}) => command("skip", { ms, allowFailures }),
     async readMessages(): ReturnType<TestNode["readMessages"]> {
       await command("idle", {});
       type Listed = { messages: (SentMessage & { xid: string })[] };

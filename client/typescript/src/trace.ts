@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { readContext, runInContext } from "./context.js";
 
 const NAMES = ["traceparent", "tracestate"];
+const TRACE_VALUE = /^[\t -~]{1,512}$/;
 /** Where all copies of @opentelemetry/api 1.x share what the SDK has registered. */
 const REGISTRY = Symbol.for("opentelemetry.js.api.1");
 
@@ -46,6 +47,15 @@ export function injectTrace(headers: Record<string, string>): void {
     const value = source?.[name];
     if (typeof value === "string") headers[name] = value;
   }
+}
+
+/** Returns the headers that `inject` sets, without a trace context that is too long or cannot be sent. */
+export function collectTrace(inject: (headers: Record<string, string>) => void): Record<string, string> {
+  const headers: Record<string, string> = {};
+  inject(headers);
+  if (!TRACE_VALUE.test(headers.traceparent ?? "")) delete headers.traceparent;
+  if (!headers.traceparent || !TRACE_VALUE.test(headers.tracestate ?? "")) delete headers.tracestate;
+  return headers;
 }
 
 /** Runs `work` in the trace of a callback or message. A span that an instrumentation has begun in that trace stays. */

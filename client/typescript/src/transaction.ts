@@ -1,25 +1,20 @@
 import { createHash } from "node:crypto";
 
 import type { Cluster, Fields, RequestOptions } from "./client.js";
+import { clearTimeout, limitWait, performance, setTimeout } from "./clock.js";
 import { describe, hasCode } from "./errors.js";
+import { shortenFailure } from "./failure.js";
 import type { RowKey } from "./local.js";
 import { drawHex, drawId } from "./signature.js";
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 const MAX_TIMEOUT_MS = 999_999_999;
-const MAX_FAILURE_BYTES = 500;
 
 /** The caller's query, which the first registration stores. */
 export interface Announcement {
   fields: { callerBranch: string; queryUrl: string; querySigningKey: string; queryPayload: unknown };
   /** The value of Assent-Query. */
   formatHeader(): string;
-}
-
-/** Cuts an error's message to what a rollback takes. */
-export function shortenFailure(message: string): string {
-  const text = message.toWellFormed().replace(/\p{Cc}+/gu, " ");
-  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(MAX_FAILURE_BYTES)).read);
 }
 
 /** The global transaction as a caller, or a request that has joined it, knows it. */
@@ -48,10 +43,6 @@ export class Transaction {
   /** The ids of the requests without a vote to commit, also of those in flight, until they are claimed. */
   readonly unvoted = new Set<string>();
   readonly inFlight = new Set<string>();
-  /** The number of steps and requests that have started. */
-  started = 0;
-  /** When the last of those started that took this transaction from the asynchronous context. */
-  lastImplicitAt = -1;
   isEnded = false;
   /** Runs after each step, and after each request that has left something in the transaction. */
   afterWork: (() => Promise<unknown> | undefined) | undefined;
@@ -147,18 +138,16 @@ export class Transaction {
   #checkOpen(): void {
     if (this.isEnded) {
       this.onLateWork?.();
-      throw new Error("the transaction has ended. In a callback, give the step its request or transaction");
+      throw new Error("the transaction has ended");
     }
     if (this.failure)
       throw new Error(`the transaction can only roll back: ${describe(this.failure.cause)}`, this.failure);
   }
 
   /** Runs a step or a request, whose failure prevents the commit. */
-  async run<T>(isExplicit: boolean | undefined, work: () => Promise<T>): Promise<T> {
+  async run<T>(work: () => Promise<T>): Promise<T> {
     this.#checkOpen();
     this.#running++;
-    this.started++;
-    if (!isExplicit) this.lastImplicitAt = performance.now();
     try {
       const before = this.#confirmedBegins;
       const result = await work();
@@ -178,12 +167,8 @@ export class Transaction {
    * it is compensated.
    */
   awaitStep<T>(name: string, step: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const expire = (): void =>
-        reject(new Error(`the step ${name} has not ended in time: does it wait for a lock of its caller?`));
-      const timer = setTimeout(expire, this.countRemainingMs());
-      void step.then(resolve, reject).then(() => clearTimeout(timer));
-    });
+    const problem = `the step ${name} has not ended in time: does it wait for a lock of its caller?`;
+    return limitWait(step, this.countRemainingMs(), () => new Error(problem));
   }
 
   /** Adds a branch, which begins the transaction if need be. */

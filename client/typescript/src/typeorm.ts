@@ -1,3 +1,13 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+
+import {
+  CommitFailed,
+  explainBegin,
+  explainCommit,
+  RESUME_AUTOCOMMIT,
+  suspendAutocommit,
+  tryRollback,
+} from "./boundary.js";
 import {
   checkPools,
   type Connection,
@@ -23,6 +33,7 @@ export interface DataSource<Manager> {
 interface Runner {
   manager: unknown;
   transactionDepth: number;
+  broadcaster: { broadcast: (event: string, ...given: unknown[]) => Promise<void> };
   query: (sql: string, values?: unknown[], isStructured?: boolean) => Promise<unknown>;
   startTransaction: (isolation?: string) => Promise<void>;
   commitTransaction: () => Promise<void>;
@@ -39,16 +50,47 @@ function buildQuery(dialect: Dialect, run: Runner["query"]): Query {
   };
 }
 
-/** Returns the function that lifts the guard. A nested transaction may still end itself. */
-function guardRunner(runner: Runner, watch: Watch): () => void {
+/** The runner whose commit or rollback, with its subscribers, the present code belongs to. */
+const ending = new AsyncLocalStorage<Runner>();
+
+/** Only the library ends the transaction, and only its subscribers run statements meanwhile. */
+function guardRunner(runner: Runner, watch: Watch): void {
   const { query, commitTransaction, rollbackTransaction, release } = runner;
+  const isEnding = (): boolean => !watch.isLent && ending.getStore() === runner;
   const guardEnd = (end: () => Promise<void>) => (): Promise<void> =>
-    runner.transactionDepth > 1 ? end.call(runner) : Promise.reject(watch.refuse());
-  runner.query = (sql, ...rest): Promise<unknown> => watch.run(sql, () => query.call(runner, sql, ...rest));
+    runner.transactionDepth > 1 || isEnding() ? end.call(runner) : Promise.reject(watch.refuse());
+  runner.query = (sql, ...rest): Promise<unknown> =>
+    isEnding() ? query.call(runner, sql, ...rest) : watch.run(sql, () => query.call(runner, sql, ...rest));
   runner.commitTransaction = guardEnd(commitTransaction);
   runner.rollbackTransaction = guardEnd(rollbackTransaction);
-  runner.release = (): Promise<void> => Promise.reject(watch.refuse());
-  return () => void Object.assign(runner, { query, commitTransaction, rollbackTransaction, release });
+  runner.release = (): Promise<void> => (isEnding() ? release.call(runner) : Promise.reject(watch.refuse()));
+}
+
+/** TypeORM calls its subscribers before and after the COMMIT, so their events tell how far it has come. */
+async function commitRunner(runner: Runner, query: Query, isFlushed: boolean): Promise<void> {
+  const { broadcaster } = runner;
+  const { broadcast } = broadcaster;
+  let phase = "before";
+  broadcaster.broadcast = async (event, ...given): Promise<void> => {
+    const isOwn = phase === "before" && event === "BeforeTransactionCommit" && runner.transactionDepth === 1;
+    if (phase === "commit" && event === "AfterTransactionCommit") phase = "after";
+    if (!(isOwn && isFlushed)) await broadcast.call(broadcaster, event, ...given);
+    if (isOwn) phase = "commit";
+  };
+  try {
+    if (runner.transactionDepth > 1) throw new Error("a nested transaction was not awaited");
+    await runner.commitTransaction();
+  } catch (error) {
+    if (phase === "after") throw new CommitFailed(error, true);
+    const failure = phase === "commit" ? await explainCommit(error, query) : new CommitFailed(error, false);
+    await rollBackRunner(runner, query);
+    throw failure;
+  }
+}
+
+async function rollBackRunner(runner: Runner, query: Query): Promise<void> {
+  runner.transactionDepth = 1;
+  await runner.rollbackTransaction().catch(() => tryRollback(query)); // a subscriber may throw before the statement
 }
 
 async function beginTransaction<Manager>(
@@ -58,35 +100,31 @@ async function beginTransaction<Manager>(
 ): Promise<Connection<Manager>> {
   const [runner, watch] = [source.createQueryRunner() as Runner, new Watch()];
   const query = buildQuery(dialect, runner.query.bind(runner));
+  let [isSuspended, isFlushed] = [false, false];
   const release = async (): Promise<void> => {
-    if (dialect === "mysql") await query("set autocommit = 1").catch(() => undefined); // then the connection is broken
+    if (isSuspended) await query(RESUME_AUTOCOMMIT).catch(() => undefined); // then the connection is broken
     await runner.release();
   };
+  await runner.connect();
   try {
-    // After a deadlock, the statements that follow must not commit by themselves.
-    if (dialect === "mysql") await query("set autocommit = 0");
+    isSuspended = await suspendAutocommit(dialect, query);
     await runner.startTransaction(isolation?.toUpperCase());
   } catch (error) {
-    await query("rollback").finally(release);
-    throw error;
+    throw await explainBegin(error, query).finally(release);
   }
-  const liftGuard = guardRunner(runner, watch);
+  guardRunner(runner, watch);
   return {
     tx: runner.manager as Manager,
     watch,
     query,
-    async end(how): Promise<void> {
-      liftGuard();
-      try {
-        if (runner.transactionDepth > 1) throw new Error("a nested transaction was not awaited");
-        await (how === "commit" ? runner.commitTransaction() : runner.rollbackTransaction());
-      } catch (error) {
-        await query("rollback").catch(() => undefined); // a subscriber may have thrown before the statement
-        throw error;
-      } finally {
-        await release();
-      }
+    flush(): Promise<void> {
+      isFlushed = true;
+      return runner.broadcaster.broadcast("BeforeTransactionCommit");
     },
+    end: (how) =>
+      ending.run(runner, () =>
+        (how === "commit" ? commitRunner(runner, query, isFlushed) : rollBackRunner(runner, query)).finally(release),
+      ),
   };
 }
 

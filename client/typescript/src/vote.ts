@@ -1,8 +1,8 @@
 // The headers with which a called service responds to its caller.
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 
-import { readContext } from "./context.js";
-import { shortenFailure, type Transaction } from "./transaction.js";
+import { shortenFailure } from "./failure.js";
+import type { Transaction } from "./transaction.js";
 
 const NAMES = ["vote", "begun", "ran-step", "announced", "confirms", "failed-step", "refusal"] as const;
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE"];
@@ -102,10 +102,7 @@ function decideVote(transaction: Transaction, status: number): [number, Partial<
       { ...vote, refusal: "this request has been delivered before: repeat the caller's transaction instead" },
     ];
   if (!isSuccess(status) || !failure) return [status, vote];
-  return [
-    500,
-    { ...vote, refusal: "a step or a further request has failed, was not awaited, or has lost its context" },
-  ];
+  return [500, { ...vote, refusal: "a step or a further request has failed, or was not awaited" }];
 }
 
 /** A gateway may have forwarded this very request, and copied the headers of its response. */
@@ -114,18 +111,6 @@ function readCopiedVote(transaction: Transaction, response: ServerResponse, stat
   const { requestId } = transaction;
   if (vote.vote ? !vote.vote.includes(`${requestId}=`) : !vote.begun || transaction.hasSentRequest) return;
   if (applyVote(transaction, requestId, response.req.method ?? "", status, vote)) transaction.mayHaveBegun = true;
-}
-
-/**
- * A handler that responds in the context of another open request has lost its own, as in the callback of a pool. If it
- * has no step, whereas the other has got one meanwhile, that step may be the handler's.
- */
-function checkContext(transaction: Transaction, arrivedAt: number): void {
-  const other = readContext().transaction;
-  if (!other || other === transaction || other.isEnded || transaction.started > 0 || other.lastImplicitAt < arrivedAt)
-    return;
-  const error = new Error("a step may have joined the transaction of another request: give it its own request");
-  for (const one of [transaction, other]) one.fail(error);
 }
 
 function setHeaders(response: ServerResponse, given: unknown): void {
@@ -142,13 +127,11 @@ function setHeaders(response: ServerResponse, given: unknown): void {
 /** Votes when the status is final. Every way to begin a response passes `writeHead()`. */
 export function voteWithStatus(transaction: Transaction, response: ServerResponse): void {
   const writeHead = response.writeHead.bind(response);
-  const arrivedAt = performance.now();
   response.writeHead = (given: number, ...rest: unknown[]): ServerResponse => {
     const message = typeof rest[0] === "string" ? rest[0] : undefined;
     setHeaders(response, message === undefined ? (rest[1] ?? rest[0]) : rest[1]); // they would replace the vote
     if (!transaction.isEnded) {
       readCopiedVote(transaction, response, given);
-      checkContext(transaction, arrivedAt);
       transaction.end();
     }
     const [status, vote] = decideVote(transaction, given);

@@ -75,7 +75,7 @@ const ADAPTERS = {
       database: adaptKysely(server.dialect, ...dbs),
       record: async (tx, id, event) => tx.insertInto("journal").values({ id, event }).execute(),
       run,
-      nest: (tx, work) => useSavepoint(run)(tx.withoutPlugins(), work),
+      nest: (tx, work) => tx.withoutPlugins().transaction().execute(work),
       commit: (tx) => run(tx, "commit"),
       transact: (work) => dbs[0].transaction().execute(work),
     };
@@ -103,6 +103,7 @@ const ADAPTERS = {
     const options = { ...login, username: login.user, type: isPostgresql ? "postgres" : "mariadb", poolSize: 4, entities };
     const sources = await Promise.all([0, 1].map(() => new DataSource(options).initialize()));
     return {
+      sources,
       database: adaptTypeorm(...sources),
       record: (tx, id, event) => tx.save("journal", { id, event }),
       run: (tx, sql) => tx.query(sql),

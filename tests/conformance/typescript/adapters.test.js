@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import net from "node:net";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -11,6 +12,7 @@ import { adaptMysql2 } from "assent/mysql2";
 import mysql from "mysql2/promise";
 import pg from "pg";
 
+import { describeFailure } from "./node_modules/assent/dist/failure.js";
 import { ADAPTER_NAMES, openAdapter } from "./adapters.js";
 
 const LIMIT = { timeout: 120_000 };
@@ -24,6 +26,9 @@ const doNothing = async () => undefined;
 const fail = () => Promise.reject(new Error("the work fails"));
 
 for (const pool of Object.values(pools)) await pool.query("create table journal (position serial primary key, id text, event text)");
+await pools.postgresql.query(`create table later (id int unique initially deferred); create table seat as select 0 as id union select 1;
+  alter table journal add constraint one_account exclude (id with =) where (event = 'account')`);
+await pools.mariadb.query("alter table journal add account char(64) as (if(event = 'account', id, null)), add constraint one_account unique (account)");
 await pools.mariadb.query("create table turn (id int primary key, count int) select 1 as id, 0 as count union select 2, 0");
 
 const messages = [];
@@ -36,6 +41,21 @@ async function waitUntil(t, condition) {
   while (!(await condition())) await sleep(5, undefined, { signal: t.signal });
 }
 
+/** Returns a login through a proxy, which resets a connection in place of passing on what `cuts()` selects. */
+async function startProxy(t, login, cuts) {
+  const clients = new Set();
+  const proxy = net.createServer((client) => {
+    const server = net.connect(login.port, login.host);
+    clients.add(client);
+    client.on("data", (data) => (cuts(client, data, server) ? client.resetAndDestroy() : server.write(data)));
+    client.on("error", doNothing).on("close", () => server.end());
+    server.on("error", doNothing).pipe(client);
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  t.after(() => proxy.close().unref());
+  return { login: { ...login, port: proxy.address().port }, clients };
+}
+
 for (const [kind, pool] of Object.entries(pools)) {
   const isPostgresql = kind === "postgresql";
   const readEvents = async (id) => {
@@ -44,8 +64,9 @@ for (const [kind, pool] of Object.entries(pools)) {
   };
   for (const name of ADAPTER_NAMES) {
     describe(`${name} on ${kind}`, async () => {
-      const { database, record, run, nest, transact } = await openAdapter(name, kind, logins[kind]);
-      const service = new Service(database, { endpoints: [NODE_ADDRESS], resource: isPostgresql ? "shop" : "shop-mariadb" });
+      const { database, record, run, nest, undo, transact } = await openAdapter(name, kind, logins[kind]);
+      const resource = isPostgresql ? "shop" : "shop-mariadb";
+      const service = new Service(database, { endpoints: [NODE_ADDRESS], resource });
       after(() => service.close());
 
       test("a transaction is dead after its end", LIMIT, async () => {
@@ -89,6 +110,84 @@ for (const [kind, pool] of Object.entries(pools)) {
         await service.transaction(check, { isolation: "serializable" });
       });
 
+      test("a nested transaction is a savepoint", LIMIT, async () => {
+        const id = randomUUID();
+        await service.transaction(async (tx) => {
+          await nest(tx, (outer) => record(outer, id, "kept").then(() => undo(outer, (inner) => record(inner, id, "undone"))));
+          await record(tx, id, "later");
+        });
+        assert.deepEqual(await readEvents(id), ["kept", "later"]);
+      });
+
+      test("a commit that the database refuses is rolled back", { ...LIMIT, skip: !isPostgresql }, async () => {
+        await assert.rejects(service.transaction((tx) => run(tx, "insert into later values (1), (1)")), { name: "RolledBack" });
+        const other = await pool.connect();
+        const conflict = service.transaction(async (tx) => {
+          await run(tx, "update seat set id = id where id = 0 and exists (select from seat where id = 1)");
+          await other.query("begin isolation level serializable; update seat set id = id where id = 1 and exists (select from seat where id = 0); commit");
+        }, { isolation: "serializable" });
+        await assert.rejects(conflict.finally(() => other.release()), { name: "RolledBack", message: /serialize|conflict/i });
+      });
+
+      test("a commit without a response is unknown", LIMIT, async (t) => {
+        const cuts = (_, data, server) => /\bcommit\0?$|autocommit = 1/i.test(data) && (server.write(data), true);
+        const cut = await openAdapter(name, kind, (await startProxy(t, logins[kind], cuts)).login);
+        await assert.rejects(new Service(cut.database, { endpoints: [] }).transaction(doNothing), { name: "OutcomeUnknown" });
+      });
+
+      test("a begin survives stale connections", LIMIT, async (t) => {
+        let stale = new Set();
+        const { login, clients } = await startProxy(t, logins[kind], (client) => stale.has(client));
+        const [id, cut] = [randomUUID(), await openAdapter(name, kind, login)];
+        const shop = new Service(cut.database, { endpoints: [] });
+        const step = shop.declareStep("stale", { action: (tx) => cut.record(tx, id, "step"), compensate: doNothing });
+        const fill = (pool) => Promise.all([1, 2, 3, 4].map(() => cut.database.begin(pool)));
+        for (const connection of (await Promise.all([fill("callers"), fill("steps")])).flat()) await connection.end("rollback");
+        await shop.checkSteps((tx) => step(null, tx), doNothing);
+        stale = new Set(clients);
+        await shop.checkSteps((tx) => step(null, tx), doNothing);
+        assert.equal((await readEvents(id)).length, 4);
+      });
+
+      test("a stored error names its cause, and no parameter", LIMIT, async () => {
+        const iban = randomUUID();
+        await service.transaction((tx) => record(tx, iban, "account"));
+        const { cause } = await service.transaction((tx) => record(tx, iban, "account")).then(assert.fail, (error) => error);
+        for (const error of [cause, new Error("no account", { cause }), new Error(`no account: ${cause.message}`, { cause })]) {
+          assert.match(describeFailure(error), /one_account/);
+          assert.doesNotMatch(describeFailure(error), new RegExp(iban));
+        }
+      });
+
+      test("a connection keeps its autocommit", { ...LIMIT, skip: isPostgresql }, async () => {
+        const idle = await pool.getConnection();
+        await idle.query("set global autocommit = 0");
+        try {
+          const [id, manual] = [randomUUID(), await openAdapter(name, kind, logins[kind])];
+          const shop = new Service(manual.database, { endpoints: [] });
+          await shop.transaction((tx) => manual.record(tx, id, "order"));
+          await assert.rejects(shop.transaction((tx) => manual.record(tx, id, "lost").then(fail)), { name: "RolledBack" });
+          await manual.transact((tx) => manual.run(tx, `insert into journal (id, event) values ('${id}', concat(@@autocommit + 0))`));
+          const [rows] = await idle.query(`select event from journal where id = '${id}' order by position`);
+          assert.deepEqual(rows.map(({ event }) => event), ["order", "0"]);
+        } finally {
+          await idle.query("set global autocommit = 1").finally(() => idle.release());
+        }
+      });
+
+      test("the subscribers of TypeORM belong to the transaction", { ...LIMIT, skip: name !== "typeorm" }, async (t) => {
+        const [id, logged, { database, sources }] = [randomUUID(), [], await openAdapter(name, kind, logins[kind])];
+        const shop = new Service(database, { endpoints: [NODE_ADDRESS], resource, log: (_, error) => logged.push(error.message) });
+        t.after(() => shop.close());
+        sources[0].subscribers.push({
+          beforeTransactionCommit: ({ manager }) => record(manager, id, "before").then(() => shop.send(manager, addressOf(id), 1, { key: id })),
+          afterTransactionCommit: ({ manager }) => run(manager, `insert into journal (id, event) values ('${id}', 'after')`).then(fail),
+        });
+        await shop.transaction((tx) => record(tx, id, "order"));
+        assert.deepEqual([await readEvents(id), logged], [["order", "before", "after"], ["the work fails"]]);
+        await waitUntil(t, () => messages.includes(id));
+      });
+
       test("no statement commits alone after a deadlock", { ...LIMIT, skip: isPostgresql }, async () => {
         const [id, other] = [randomUUID(), await pool.getConnection()];
         const lock = (row) => `update turn set count = count + 1 where id = ${row}`;
@@ -115,7 +214,7 @@ test("the options of a pool do not apply to the library's statements", LIMIT, as
     const both = [0, 1].map(() => mysql.createPool({ ...logins.mariadb, ...options }));
     const [service, results] = [new Service(adaptMysql2(...both), { endpoints: [] }), []];
     const step = service.declareStep("kept", { action: async () => "Grüße: ?", compensate: async (_, { result }) => results.push(result), keepResult: true });
-    await service.checkSteps(() => step(), doNothing);
+    await service.checkSteps((tx) => step(null, tx), doNothing);
     assert.deepEqual(results, ["Grüße: ?"]);
     await Promise.all(both.map((pool) => pool.end()));
   }

@@ -56,7 +56,7 @@ test("a step that waits for its caller's lock ends with the transaction", LIMIT,
   const order = shop.service.transaction(async (tx) => {
     xid = getXid();
     await tx.query("update stock set books = 0 where item = 'locked'");
-    await take();
+    await take(null, tx);
   }, { timeoutMs: 1000 });
   await assert.rejects(order, { name: "RolledBack" });
   await waitUntil(t, async () => (await shop.service.client.request("GET", `/transaction/status/${xid}`)).status === "ROLLED_BACK");
@@ -67,7 +67,7 @@ test("a step does not commit after its caller's own rollback", LIMIT, async (t) 
   const shop = await startService(t);
   const { take, count } = await declareTake(shop, "ended");
   const order = shop.service.transaction(async (tx) => {
-    await take();
+    await take(null, tx);
     await tx.query("rollback").catch(doNothing);
   });
   await assert.rejects(order, { name: "RolledBack", message: /its own transaction/ });
@@ -79,8 +79,8 @@ test("a callback cannot read a result that was not kept", LIMIT, async (t) => {
   const results = [];
   const options = { action: async () => 7, compensate: async (_, { result }) => results.push(result) };
   const [kept, lost] = [service.declareStep("kept", { ...options, keepResult: true }), service.declareStep("lost", options)];
-  await service.checkSteps(() => kept(), doNothing);
-  await assert.rejects(service.checkSteps(() => lost(), doNothing), /keepResult/);
+  await service.checkSteps((tx) => kept(null, tx), doNothing);
+  await assert.rejects(service.checkSteps((tx) => lost(null, tx), doNothing), /keepResult/);
   assert.deepEqual(results, [7]);
 });
 
@@ -97,16 +97,16 @@ test("a transaction is refused only within an open one", LIMIT, async (t) => {
 
 test("a listener for the body is within the joined transaction", LIMIT, async (t) => {
   const { service, url } = await startService(t, (request, response) => request.resume().on("end", () => response.end(getXid())));
-  await service.transaction(async () => {
-    const response = await service.createFetch([url])(url, { method: "POST", body: "x".repeat(1 << 20) });
+  await service.transaction(async (tx) => {
+    const response = await service.createFetch([url])(url, { method: "POST", body: "x".repeat(1 << 20) }, tx);
     assert.equal(await response.text(), getXid());
   });
 });
 
 test("a remote step that fails before its registration prevents the commit", LIMIT, async (t) => {
-  const { service, url } = await startService(t, (_, response) => step(NaN).catch(() => response.writeHead(500).end()));
+  const { service, url } = await startService(t, (request, response) => step(NaN, request).catch(() => response.writeHead(500).end()));
   const step = service.declareStep("early", { action: doNothing, compensate: doNothing });
-  await assert.rejects(service.transaction(() => service.createFetch([url])(url)), { name: "RolledBack" });
+  await assert.rejects(service.transaction((tx) => service.createFetch([url])(url, {}, tx)), { name: "RolledBack" });
 });
 
 test("a saga is submitted, or started by a commit", LIMIT, async (t) => {
@@ -140,73 +140,103 @@ test("a failed send that nobody awaits prevents the commit", LIMIT, async (t) =>
 test("a read-only caller may send a POST", LIMIT, async (t) => {
   const { service, url } = await startService(t);
   const fetch = service.createFetch([url]);
-  const read = (tx) => tx.query("set transaction read only").then(() => fetch(url, { method: "POST" }));
+  const read = (tx) => tx.query("set transaction read only").then(() => fetch(url, { method: "POST" }, tx));
   assert.equal((await service.transaction(read)).status, 200);
 });
 
 test("a caller's row must be in the database of its query", LIMIT, async (t) => {
   const shop = await startService(t);
   const { take, count } = await declareTake(shop, "tenant");
-  await shop.service.transaction(() => take());
+  await shop.service.transaction((tx) => take(null, tx));
   await shop.callers.query("create schema tenant; create table tenant.assent_branch (like assent_branch including all)");
-  const order = shop.service.transaction((tx) => tx.query("set local search_path = tenant").then(() => take()));
+  const order = shop.service.transaction((tx) => tx.query("set local search_path = tenant").then(() => take(null, tx)));
   await assert.rejects(order, { name: "RolledBack", message: /another database/ });
   await waitUntil(t, async () => (await count()) === 4);
 });
 
 test("the timeout of a transaction bounds its requests", LIMIT, async (t) => {
   const { service, url } = await startService(t, doNothing);
-  await assert.rejects(service.transaction(() => service.createFetch([url])(url), { timeoutMs: 50 }), /timeout has passed/);
+  await assert.rejects(service.transaction((tx) => service.createFetch([url])(url, {}, tx), { timeoutMs: 50 }), /timeout has passed/);
 });
 
 test("a compensation in checkSteps() lacks the caller's context", LIMIT, async (t) => {
   const [{ service }, tenant] = [await startService(t), new AsyncLocalStorage()];
   const check = async () => assert.equal(tenant.getStore(), "berlin");
   const step = service.declareStep("local", { action: check, compensate: check });
-  await assert.rejects(tenant.run("berlin", () => service.checkSteps(() => step(), doNothing)), { actual: undefined });
+  await assert.rejects(tenant.run("berlin", () => service.checkSteps((tx) => step(null, tx), doNothing)), { actual: undefined });
 });
 
-test("a step in the context of another request needs its own", LIMIT, async (t) => {
-  let first;
-  const shop = await startService(t, (request, response) => {
-    const reserve = () => take(null, request.url === "/explicit" ? request : undefined).then(() => response.end());
-    if (request.url === "/first") first = { response, run: AsyncResource.bind((work) => work()) };
-    else first.run(reserve);
-  });
+test("a step and a request join the transaction that they are given, in any context", LIMIT, async (t) => {
+  const shop = await startService(t, (request, response) => take(null, request).then(() => response.end()));
   const [{ take, count }, fetch] = [await declareTake(shop, "context"), shop.service.createFetch([shop.url])];
-  const order = (path) => shop.service.transaction(() => fetch(shop.url + path, { method: "POST" })).then(() => "committed", ({ name }) => name);
-  for (const [path, outcome] of [["/explicit", "committed"], ["/implicit", "RolledBack"]]) {
-    first = undefined;
-    const other = order("/first");
-    await waitUntil(t, () => first);
-    assert.equal(await order(path), outcome);
-    first.response.end();
-    assert.equal(await other, outcome);
+  const [queue, done] = [Promise.withResolvers(), Promise.withResolvers()];
+  const failing = shop.service.transaction(async () => {
+    queue.resolve(AsyncResource.bind((job) => job()));
+    await done.promise;
+    await assert.rejects(take(null), /the step take needs its caller's tx/);
+    await assert.rejects(fetch(shop.url), /a request to http.* needs its caller's tx/);
+    throw new Error("the card is declined");
+  });
+  const runQueued = await queue.promise;
+  await shop.service.transaction((tx) => runQueued(() => Promise.all([take(null, tx), fetch(shop.url, { method: "POST" }, tx)])));
+  done.resolve();
+  await assert.rejects(failing, /the card is declined/);
+  assert.equal(await count(), 3);
+});
+
+test("a callback fails on a stored field that its code does not know", LIMIT, async (t) => {
+  const [{ service }, seen] = [await startService(t), []];
+  const fields = { lines: { item: true, shelf: true } };
+  let deploy = doNothing;
+  const step = service.declareStep("lines", { fields, action: async () => deploy(), compensate: async (_, { argument }) => seen.push(argument) });
+  const check = (line) => service.checkSteps((tx) => step({ lines: [line] }, tx), doNothing);
+  await assert.rejects(check({ item: 1, colour: 2 }), /the argument of the step lines has the field lines.colour/);
+  deploy = () => delete fields.lines.shelf;
+  await assert.rejects(check({ item: 1, shelf: 2 }), /the stored argument has the field lines.shelf/);
+  fields.lines.shelf = true;
+  deploy = () => (fields.lines.shelf = "removed");
+  await check({ item: 1, shelf: 2 });
+  assert.deepEqual(seen, [{ lines: [{ item: 1 }] }]);
+});
+
+test("a caller returns at its deadline while no node responds", LIMIT, async (t) => {
+  const silent = createServer(doNothing);
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  const pools = [new pg.Pool(), new pg.Pool()];
+  for (const clusterIdentity of ["", "0123456789abcdef"]) {
+    const config = { endpoints: [`127.0.0.1:${silent.address().port}`], clusterIdentity, keys: ["k".repeat(32)], url: "http://127.0.0.1:1", log() {} };
+    const service = new Service(adaptPg(...pools), config);
+    const step = service.declareStep("late", { action: assert.fail, compensate: assert.fail });
+    await service.transaction(doNothing); // it connects
+    const order = service.transaction((tx) => step(null, tx), { timeoutMs: 100 }).catch(({ name }) => name);
+    // An attempt at a node lasts five seconds. Timers fire in their order under any load.
+    assert.equal(await Promise.race([order, sleep(4000, "still waiting")]), "RolledBack");
   }
-  await waitUntil(t, async () => (await count()) === 4);
+  silent.close().closeAllConnections();
+  await pools[0].query("delete from assent_branch where branch = 'cluster 0123456789abcdef'"); // it would prevent pruning
 });
 
 test("a streamed response does not hide a step", LIMIT, async (t) => {
   const shop = await startService(t, async (request, response) => {
-    const early = request.url === "/early" && take().catch(doNothing);
+    const early = request.url === "/early" && take(null, request).catch(doNothing);
     response.write("the first part");
-    await (early || take().catch(doNothing));
+    await (early || take(null, request).catch(doNothing));
     response.end();
   });
   const [{ take, count }, fetch] = [await declareTake(shop, "streamed"), shop.service.createFetch([shop.url])];
   for (const path of ["/early", "/late"])
-    await assert.rejects(shop.service.transaction(async () => (await fetch(shop.url + path, { method: "POST" })).text()), { name: "RolledBack" });
+    await assert.rejects(shop.service.transaction(async (tx) => (await fetch(shop.url + path, { method: "POST" }, tx)).text()), { name: "RolledBack" });
   assert.equal(await count(), 5);
 });
 
 test("a gateway passes on the vote of a request that it forwards", LIMIT, async (t) => {
-  const stock = await startService(t, (_, response) => take().then(() => response.end()));
+  const stock = await startService(t, (request, response) => take(null, request).then(() => response.end()));
   const { take, count } = await declareTake(stock, "forwarded");
   const { service, url } = await startService(t, async ({ headers }, response) => {
     const forwarded = await fetch(stock.url, { method: "POST", headers: Object.entries(headers).filter(([name]) => name.startsWith("assent-")) });
     response.writeHead(forwarded.status, [...forwarded.headers].filter(([name]) => name.startsWith("assent-")).flat()).end();
   });
-  const xid = await service.transaction(() => service.createFetch([url])(url, { method: "POST" }).then(getXid));
+  const xid = await service.transaction((tx) => service.createFetch([url])(url, { method: "POST" }, tx).then(() => getXid(tx)));
   assert.deepEqual([(await service.client.readStatus(xid, 30_000)).status, await count()], ["COMMITTED", 4]);
 });
 
@@ -214,7 +244,7 @@ test("close() waits for a running transaction and its conclusion", LIMIT, async 
   const shop = await startService(t);
   const { take } = await declareTake(shop, "closed");
   let xid;
-  const order = shop.service.transaction(() => take().then(() => (xid = getXid())));
+  const order = shop.service.transaction((tx) => take(null, tx).then(() => (xid = getXid())));
   await shop.service.close();
   assert.match((await shop.service.client.readStatus(xid)).status, /^COMMIT/);
   await order;

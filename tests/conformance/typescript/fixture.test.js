@@ -45,7 +45,7 @@ for (const [index, name] of ADAPTER_NAMES.entries()) {
       const node = await useAssent(hooks, service, { databases });
       const order = service.declareProcess("order", {
         async run(run, id) {
-          const booked = await run.call("book", () => book(id).then(() => "it's ? é"));
+          const booked = await run.call("book", (tx) => book(id, tx).then(() => "it's ? é"));
           await run.sleep(3 * DAY);
           await run.call("remind", (tx) => service.send(tx, TOPIC, [id, booked], { key: id }));
         },
@@ -61,6 +61,27 @@ for (const [index, name] of ADAPTER_NAMES.entries()) {
     });
   }
 }
+
+test("a test may move its clock and fake its timers", async (t) => {
+  const { service, book, readEvents } = await openShop();
+  const node = await useAssent(makeHooks(t), service);
+  const order = service.declareProcess("order", { signals: { paid: {} }, run: (run) => run.call("book", (tx) => book("moved", tx)).then(() => run.wait("paid", { timeoutMs: DAY })) });
+  t.mock.timers.enable({ now: Date.UTC(2001, 0) });
+  await service.transaction((tx) => book("frozen", tx).then(() => order.start("moved", null, { tx })));
+  await node.skip(DAY + 600_000);
+  t.mock.timers.reset();
+  assert.deepEqual([await readEvents("frozen"), await readEvents("moved")], [["book"], ["book", "unbook"]]);
+});
+
+test("a wait reports a callback that keeps failing", async (t) => {
+  const { service } = await openShop("driver", "postgresql", { log() {} });
+  const node = await useAssent(makeHooks(t), service);
+  const step = service.declareStep("broken", { action: async () => undefined, compensate: fail });
+  await assert.rejects(service.transaction((tx) => step(null, tx).then(fail), { timeoutMs: 1000 }), { name: "RolledBack" });
+  await assert.rejects(node.awaitIdle(), /keeps failing.*broken/);
+  await assert.rejects(node.skip(365 * DAY), /keeps failing.*broken/);
+  await node.skip(1000, { allowFailures: true });
+});
 
 test("a later run takes the database over, without the rows of the earlier one", async (t) => {
   const database = await createDatabase();
@@ -84,7 +105,7 @@ test("the fixture uses a given node, but no other kind of node", async (t) => {
   await assert.rejects(useAssent(hooks, service), /development node/);
   process.env.ASSENT_TEST_ENDPOINTS = given.endpoints;
   await useAssent(hooks, service);
-  await service.transaction(() => book("given"));
+  await service.transaction((tx) => book("given", tx));
   assert.deepEqual(service.client.settings.endpoints, [`http://${given.endpoints}`]);
   await hooks.end();
 });
@@ -99,7 +120,7 @@ test("a file without tests ends", async () => {
 test("a step without a node names the fixture", async () => {
   for (const config of [{}, { url: "http://127.0.0.1:9001" }]) {
     const { service, book } = await openShop("driver", "postgresql", { endpoints: [], ...config });
-    await assert.rejects(service.transaction(() => book("alone")), /useAssent\(\)/);
+    await assert.rejects(service.transaction((tx) => book("alone", tx)), /useAssent\(\)/);
   }
 });
 
@@ -124,7 +145,7 @@ test("the recorder has what has committed, without a cluster", async (t) => {
 test("checkSteps() accepts code that opens a transaction and sends", async (t) => {
   const [hooks, { service }] = [makeHooks(t), await openShop("driver", "postgresql", { endpoints: [] })];
   const step = service.declareStep("tell", { action: (tx) => service.send(tx, TOPIC, "step"), compensate: (tx) => service.send(tx, TOPIC, "undo", { independent: true }) });
-  const place = () => service.transaction((tx) => step().then(() => service.send(tx, TOPIC, "order")));
+  const place = () => service.transaction((tx) => step(null, tx).then(() => service.send(tx, TOPIC, "order")));
   const check = (work) => service.checkSteps(work, async () => undefined);
   await check(place);
   const { messages } = recordOutbox(hooks, service);
@@ -155,7 +176,7 @@ test("a compensation, an event, a consumer and a process continue the trace of O
   const order = service.declareProcess("order", { run: note("process") });
   service.declareReceiver("/events", { action: note("receiver") });
   const id = await trace.getTracer("shop").startActiveSpan("order", async (span) => {
-    await assert.rejects(service.transaction(() => step().then(fail)), /the order fails/);
+    await assert.rejects(service.transaction((tx) => step(null, tx).then(fail)), /the order fails/);
     await service.transaction((tx) => Promise.all([service.send(tx, TOPIC, 1), service.send(tx, `${node.url}/events`, 2), order.start("traced")]));
     return span.spanContext().traceId;
   });

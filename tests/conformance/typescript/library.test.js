@@ -1,12 +1,14 @@
 // What the conformance suite cannot see from outside.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { cpSync, mkdtempDisposableSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { once } from "node:events";
 import { test } from "node:test";
 import { inspect } from "node:util";
 
-import { Client, OutcomeUnknown, Service } from "assent";
+import { Client, OutcomeUnknown, Refused, Service } from "assent";
+import { runInContext } from "./node_modules/assent/dist/context.js";
+import { describeFailure } from "./node_modules/assent/dist/failure.js";
 import { deriveKey, deriveSenderKey, signCallback, signQuery, signRequest } from "./node_modules/assent/dist/signature.js";
 import { copyJson } from "./node_modules/assent/dist/step.js";
 
@@ -53,7 +55,7 @@ test("a value that a callback would not get back is refused", () => {
 
 test("a step needs a transaction", async () => {
   const step = new Service({ dialect: "postgresql" }, { endpoints: [] }).declareStep("reserve", { action: assert.fail, compensate: assert.fail });
-  await assert.rejects(step(1), /needs transaction\(\)/);
+  await assert.rejects(step(1), /needs its caller's tx/);
 });
 
 test("endpoints of two clusters are refused, unless one is chosen", async (t) => {
@@ -81,6 +83,52 @@ test("only a stored refusal answers for an earlier attempt", async (t) => {
     const endpoints = [await startNode(t, "aa", 504, "UNKNOWN_OUTCOME"), await startNode(t, "aa", status, "NO")];
     await assert.rejects(new Client({ endpoints }).submit({ steps: [] }), { name });
   }
+});
+
+test("a member of a batch is repeated like a request that is sent alone", async (t) => {
+  const traces = [];
+  const node = createServer(async (request, response) => {
+    const { requests } = JSON.parse(Buffer.concat(await request.toArray()));
+    traces.push(...(requests ?? [request.headers]).map(({ traceparent, tracestate }) => [traceparent, tracestate].join()));
+    const responses = requests?.map(() => ({ status: 307, success: false, error: { code: "NOT_LEADER", message: "no" } }));
+    response.end(JSON.stringify({ success: true, data: responses ? { responses } : "alone" }));
+  });
+  await once(node.listen(0, "127.0.0.1"), "listening");
+  t.after(() => node.close().closeAllConnections());
+  const states = ["a=1", "a".repeat(513), "a=\n", "a=東"];
+  const injectTrace = (headers) => Object.assign(headers, { traceparent: "parent", tracestate: states.pop() });
+  const client = new Client({ endpoints: [`127.0.0.1:${node.address().port}`], clusterIdentity: "aa", injectTrace });
+  const send = () => client.request("POST", "/transaction/conclude", {}, { purpose: "background" });
+  assert.deepEqual(await Promise.all([send(), send(), send(), send()]), Array(4).fill("alone"));
+  assert.deepEqual(traces.toSorted(), [...Array(6).fill("parent,"), "parent,a=1", "parent,a=1"]);
+});
+
+test("two copies of the library know each other's errors and step ids", async () => {
+  using folder = mkdtempDisposableSync("node_modules/copy-");
+  cpSync("node_modules/assent", folder.path, { recursive: true });
+  const copy = await import(`./${folder.path}/dist/index.js`);
+  class SoldOut extends copy.Refused {}
+  assert.notEqual(copy.Refused, Refused);
+  assert.deepEqual([new SoldOut() instanceof Refused, new Refused() instanceof SoldOut, new Refused() instanceof copy.RolledBack], [true, false, false]);
+  assert.equal(runInContext({ local: { step: { key: { branch: "step-1" } } } }, copy.getStepId), "step-1");
+});
+
+test("the range of each peer dependency has two ends, and admits the tested version", () => {
+  const read = (folder) => JSON.parse(readFileSync(`node_modules/${folder}/package.json`));
+  const compare = new Intl.Collator("en", { numeric: true }).compare;
+  for (const [name, range] of Object.entries(read("assent").peerDependencies)) {
+    const [{ version }, [, lower, upper]] = [read(name), /^>=(\S+) <(\S+)$/.exec(range)];
+    assert.ok(compare(lower, version) <= 0 && compare(version, upper) < 0, `${name} ${version} is outside ${range}`);
+  }
+});
+
+test("a stored error keeps its innermost cause, and loses the values that a database quotes", () => {
+  const fromDatabase = (message) => Object.assign(new Error(message), { severity: "ERROR" });
+  const long = describeFailure(new Error("x".repeat(600), { cause: new Error("middle", { cause: new Error("innermost") }) }));
+  assert.match(long, /^x+: innermost$/);
+  assert.equal(describeFailure(fromDatabase('invalid input syntax for type integer: "DE89"')), 'invalid input syntax for type integer: "?"');
+  assert.equal(describeFailure(fromDatabase("Incorrect integer value: 'DE89' for column `a` at row 1")), "Incorrect integer value: '?' for column `a` at row 1");
+  assert.equal(describeFailure(new Error('the item: "book"')), 'the item: "book"');
 });
 
 test("printing a service shows no secret", () => {

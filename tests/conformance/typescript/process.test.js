@@ -9,6 +9,7 @@ import { useAssent } from "assent/testing";
 import { openShop } from "./shop.js";
 
 const DAY = 86_400_000;
+const FAILURES = { allowFailures: true };
 const { service, database, book, record, transact, readEvents } = await openShop("driver", "postgresql", { log() {} });
 const node = await useAssent({ beforeEach, after }, service);
 const doNothing = async () => undefined;
@@ -21,7 +22,7 @@ async function runToIdle(work) {
   const id = randomUUID();
   functions.set(id, work);
   await trip.start(id, id);
-  await node.awaitIdle(60_000);
+  await node.awaitIdle(60_000, FAILURES);
   return trip.readStatus(id);
 }
 
@@ -38,7 +39,7 @@ const MISTAKES = {
 
 for (const [name, [mistake, message]] of Object.entries(MISTAKES)) {
   test(`${name} stops a process until its code is corrected`, async () => {
-    const book1 = (run, id) => run.call("book", () => book(id));
+    const book1 = (run, id) => run.call("book", (tx) => book(id, tx));
     const stopped = await runToIdle((run, id) => book1(run, id).then(() => mistake(run, (tx) => record(tx, id, "wrong"))));
     assert.match(stopped.error, message);
     assert.match(stopped.error, /position 1/);
@@ -50,7 +51,7 @@ for (const [name, [mistake, message]] of Object.entries(MISTAKES)) {
 }
 
 test("an operation within a call fails that call", async () => {
-  const state = await runToIdle((run, id) => run.call("outer", () => book(id).then(() => run.sleep(1))));
+  const state = await runToIdle((run, id) => run.call("outer", (tx) => book(id, tx).then(() => run.sleep(1))));
   assert.match(state.error, /a sleep cannot be within a call/);
   assert.deepEqual([state.journal, await readEvents(state.xid)], [[], ["book", "unbook"]]);
 });
@@ -100,15 +101,15 @@ test("a function catches refusals, failures and timeouts, and reads its clock", 
   const { xid } = await runToIdle(async (run) => {
     const began = run.nowMs;
     const wrap = (cause) => Promise.reject(new Error("the hotel says no", { cause }));
-    const refusal = await run.call("hotel", () => book("full").catch(wrap)).catch((error) => error);
+    const refusal = await run.call("hotel", (tx) => book("full", tx).catch(wrap)).catch((error) => error);
     const failure = await run.call("car", () => Promise.reject(new Error("down")), { retryMs: 3000 }).catch((error) => error);
     const timeout = await run.wait("paid", { timeoutMs: DAY }).catch((error) => error);
     await run.sleepUntil(new Date(began + 3 * DAY));
     assert.ok(refusal instanceof CallFailed && failure instanceof CallFailed && timeout instanceof WaitTimedOut);
     return [refusal.isRefused, refusal.reason, failure.isRefused, failure.callName, Math.floor((run.nowMs - began) / DAY)];
   });
-  await node.skip(4 * DAY);
-  assert.deepEqual((await trip.readStatus(xid)).result, [true, "the hotel says no", false, "car", 3]);
+  await node.skip(4 * DAY, FAILURES);
+  assert.deepEqual((await trip.readStatus(xid)).result, [true, "the hotel says no: no seat is left", false, "car", 3]);
 });
 
 test("a start follows the application's own transaction", async () => {
@@ -126,7 +127,7 @@ test("a start follows the application's own transaction", async () => {
 
 test("a start is refused where it could not follow its transaction", async () => {
   const step = service.declareStep("starter", { action: () => trip.start("in-step", null), compensate: doNothing });
-  await assert.rejects(service.transaction(() => step()), /a step cannot start/);
+  await assert.rejects(service.transaction((tx) => step(null, tx)), /a step cannot start/);
   const other = new Service({ ...database }, { endpoints: [] });
   await assert.rejects(other.transaction(() => trip.start("elsewhere", null)), /another adapter/);
   await assert.rejects(service.transaction(async () => void trip.start("unawaited", new Date()).catch(doNothing)), /plain JSON/);

@@ -13,8 +13,8 @@ const adapter = await openAdapter(choose(ADAPTER_NAMES, "driver"), DATABASE_KIND
 const service = new Service(adapter.database, { resource: RESOURCE });
 const listed = service.createFetch(SERVICES.split(","));
 
-async function request(url, init) {
-  const response = await listed(url, init);
+async function request(url, init, within) {
+  const response = await (within ? listed(url, init, within) : fetch(url, init));
   await response.text();
   if (response.status !== 200) throw new Error(`${url} has responded with ${response.status}`);
 }
@@ -22,7 +22,7 @@ async function request(url, init) {
 async function record(tx, { id, send, hook }, event) {
   await adapter.record(tx, id, event);
   if (send) await service.send(tx, send, { id, event }, { key: "journal" });
-  if (hook) await request(hook);
+  if (hook) await request(hook, {}, tx);
 }
 
 const makeAction = (event, makeResult) => async (tx, action) => {
@@ -57,9 +57,9 @@ service.declareReceiver("/receive", {
   compensate: (tx, { argument }) => record(tx, { id: argument.id }, "unreceived"),
 });
 
-async function call({ url, actions, key, hook, await: isAwaited = true }) {
+async function call({ url, actions, key, hook, await: isAwaited = true }, within) {
   const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }) };
-  const response = request(url, { method: "POST", headers, body: JSON.stringify({ actions, key }) });
+  const response = request(url, { method: "POST", headers, body: JSON.stringify({ actions, key }) }, within);
   if (isAwaited) return response;
   response.catch((error) => console.error(error.message));
   if (hook) await request(hook);
@@ -111,7 +111,7 @@ const ACTIONS = {
   call,
   send: ({ id, url }, tx) => service.send(tx, url, { id, event: "order" }, { key: "journal" }),
   saga: ({ steps }, tx) => service.startSaga(tx, { steps: steps.map(({ url, payload }) => ({ actionUrl: url, compensateUrl: url, payload })) }),
-  hook: ({ url }) => request(url),
+  hook: ({ url }, within) => request(url, {}, within),
   sql: ({ sql }, tx) => adapter.run(tx, sql),
   savepoint: ({ actions }, tx) => adapter.undo(tx, (inner) => runActions(actions, inner)),
   commit: (_, tx) => adapter.commit(tx),

@@ -8,9 +8,24 @@ const reserve = service.declareStep("reserve", {
   compensate: (tx, { argument, result }) => tx.run(argument + result.length),
   keepResult: true,
 });
-export const receipt: string = await reserve(1);
+declare const request: object;
+export const receipt: string = await reserve(1, request);
 // @ts-expect-error: the argument is a number
-await reserve("1");
+await reserve("1", request);
+// @ts-expect-error: a step needs its transaction or request
+await reserve(1);
+// @ts-expect-error: and so does a joined request
+await service.createFetch([])("http://stock", { method: "POST" });
+
+type Order = { id: number; note?: string; lines: { item: string }[] };
+const handlers = { action: async (_: unknown, order: Order) => order, compensate: async () => undefined };
+service.declareStep("ship", { ...handlers, fields: { id: true, note: true, lines: { item: true }, coupon: "removed" } });
+// @ts-expect-error: an argument with fields needs their list
+service.declareStep("ship", handlers);
+// @ts-expect-error: the list lacks the note
+service.declareStep("ship", { ...handlers, fields: { id: true, lines: true } });
+// @ts-expect-error: a kept result needs its list too
+service.declareStep("ship", { ...handlers, fields: true, keepResult: true });
 
 service.declareStep("pay", {
   action: (tx, id: number) => tx.run(id),

@@ -24,7 +24,7 @@ export const purchase = shop.declareProcess("purchase", {
   signals: { paid: {} as Signal<string> },
   undo: (tx, order: Order) => tx.query("delete from orders where id = $1", [order.id]),
   async run(run, order: Order) {
-    await run.call("reserve", () => reserve(order.books));
+    await run.call("reserve", (tx) => reserve(order.books, tx));
     return await run.wait("paid", { timeoutMs: 3 * DAY });
   },
 });
@@ -33,6 +33,6 @@ export function placeOrder(order: Order): Promise<void> {
   return shop.transaction(async (tx) => {
     await tx.query("insert into orders values ($1)", [order.id]);
     await shop.send(tx, "kafka://events/orders", order);
-    await purchase.start(order.id, order);
+    await purchase.start(order.id, order, { tx });
   });
 }

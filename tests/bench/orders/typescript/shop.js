@@ -60,14 +60,14 @@ async function prepareAssent() {
   }));
   if (variation === "services") {
     const listed = service.createFetch(SERVICES.split(","));
-    steps = SERVICES.split(",").map((url) => (item) => post(listed, url, item));
+    steps = SERVICES.split(",").map((url) => (item, tx) => post((target, init) => listed(target, init, tx), url, item));
   }
   listen((request, response) => service.middleware(request, response, async () => {
-    await steps[served](readItem(request));
+    await steps[served](readItem(request), request);
     response.end();
   }));
   return (item) => service.transaction(async (tx) => {
-    for (const step of steps) await step(item);
+    for (const step of steps) await step(item, tx);
     await insertOrder(tx, item);
   });
 }
