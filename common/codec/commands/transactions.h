@@ -149,7 +149,7 @@ enum {
     TXN_STEP_QUERY_URL,
     TXN_STEP_QUERY_SIGNING_KEY,
     TXN_STEP_QUERY_PAYLOAD,
-    TXN_STEP_CLAIMS /* statemachine/transactions/claims.h */
+    TXN_STEP_CLAIMS /* request ids with their tokens, as in the header Assent-Claims */
 };
 enum {
     TXN_DELEGATE_XID,
