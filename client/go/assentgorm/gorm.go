@@ -4,6 +4,7 @@ package assentgorm
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"gorm.io/gorm"
@@ -13,8 +14,10 @@ import (
 
 var dialects = map[string]assent.Dialect{"postgres": assent.PostgreSQL, "mysql": assent.MySQL}
 
-// New returns a database whose transactions have the settings and plugins of db. Steps run in the pool of steps,
-// which may be db if its pool has no limit.
+// New returns a database whose transactions have the conditions, values, settings and plugins of db, like those of
+// db.Transaction. Steps run in the pool of steps, which may be db if its pool has no limit.
+//
+// New adds a plugin to db, so call it before other goroutines use db.
 func New(db, steps *gorm.DB) (assent.Database[*gorm.DB], error) {
 	dialect, isKnown := dialects[db.Name()]
 	if !isKnown {
@@ -28,8 +31,13 @@ func New(db, steps *gorm.DB) (assent.Database[*gorm.DB], error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := db.Use(cacheBypass{}); err != nil && !errors.Is(err, gorm.ErrRegistered) {
+		return nil, err
+	}
+	base := db.Scopes().WithContext(db.Statement.Context) // a copy of what the next statement of db would inherit
 	begin := func(ctx context.Context, pool *sql.DB, options *sql.TxOptions) (*gorm.DB, error) {
-		session := db.Session(&gorm.Session{Context: ctx, NewDB: true})
+		libraryPool.Store(pool)
+		session := base.WithContext(ctx)
 		session.Statement.ConnPool = pool
 		tx := session.Begin(options)
 		return tx, tx.Error
@@ -39,9 +47,12 @@ func New(db, steps *gorm.DB) (assent.Database[*gorm.DB], error) {
 
 func unwrap(db *gorm.DB) *sql.Tx {
 	var pool any = db.Statement.ConnPool
-	if prepared, ok := pool.(*gorm.PreparedStmtTX); ok {
+	for {
+		prepared, ok := pool.(*gorm.PreparedStmtTX)
+		if !ok {
+			tx, _ := pool.(*sql.Tx)
+			return tx
+		}
 		pool = prepared.Tx
 	}
-	tx, _ := pool.(*sql.Tx)
-	return tx
 }
