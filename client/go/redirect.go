@@ -8,6 +8,7 @@ import (
 )
 
 func init() {
+	hook.StartSharedGoroutines = func() { openBorrower() }
 	hook.Open = func(service any) hook.Service { return service.(interface{ openForTest() hook.Service }).openForTest() }
 }
 
@@ -31,6 +32,7 @@ func (s *Service[Tx]) reconfigure(config Config, nodes []string, target *hook.Ta
 	s.flush()
 	s.endLife()
 	s.background.wait()
+	s.http.CloseIdleConnections()
 	s.beginLife()
 	s.config, s.nodes, s.test = config, nodes, target
 	s.identity.forget()

@@ -91,6 +91,7 @@ func (n *Node) registerDatabase(name string, db database, dataSource string) {
 	if err != nil {
 		n.t.Fatalf("assenttest: the data source of %s: %v", name, err)
 	}
+	lockAmongProcesses(n.t, "the database "+r.Address+"/"+r.Database)
 	if db.dialect == assent.MySQL {
 		var version string
 		read := func(scan func(...any) error) error { return scan(&version) }

@@ -7,10 +7,12 @@
 package assenttest
 
 import (
-	"context"
+	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,10 +21,11 @@ import (
 	"assent/internal/hook"
 )
 
+func init() { hook.StartSharedGoroutines() }
+
 // Node is a development node during one test. Its methods fail that test, so call them from its goroutine.
 type Node struct {
 	t         testing.TB
-	client    *assent.Client
 	endpoints []string
 	resources map[string]bool // those that this test has registered
 }
@@ -38,6 +41,7 @@ type Message struct {
 //
 // The node is the one at ASSENT_TEST_ENDPOINTS. Without that variable, the first test of a package starts the program
 // ASSENTD, or else assentd from the PATH, which ends with the tests. Tests share that node, so they cannot be parallel.
+// The tests of several packages take turns if they share a database or a node.
 func Start[Tx any](t testing.TB, service *assent.Service[Tx], dataSource string) *Node {
 	t.Helper()
 	endpoints, err := findEndpoints()
@@ -50,9 +54,8 @@ func Start[Tx any](t testing.TB, service *assent.Service[Tx], dataSource string)
 		t.Setenv(name, "")
 	}
 	n := &Node{t: t, endpoints: endpoints, resources: map[string]bool{}}
-	if n.client, err = assent.NewClient(assent.Config{}); err != nil {
-		t.Fatal(err)
-	}
+	lockAmongProcesses(t, "the node "+strings.Join(endpoints, ","))
+	n.request(http.MethodPost, "/dev/reset", struct{}{}, nil) // which ends a skip that an earlier test has abandoned
 	n.Serve(service, dataSource)
 	n.request(http.MethodPost, "/dev/reset", struct{}{}, nil)
 	return n
@@ -80,9 +83,41 @@ func (n *Node) Serve[Tx any](service *assent.Service[Tx], dataSource string) {
 	}
 }
 
+// nodeClient has no timeout, because the node limits its own waits, and a repeated skip would pass its time twice.
+var nodeClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+
+func (n *Node) send(method, path string, body, data any) (err error) {
+	var encoded []byte
+	if body != nil {
+		if encoded, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	request, err := http.NewRequest(method, "http://"+strings.TrimPrefix(n.endpoints[0], "http://")+"/api/v1"+path, bytes.NewReader(encoded))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := nodeClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	parsed := struct {
+		Data  any
+		Error *assent.Error
+	}{Data: data}
+	if err := json.NewDecoder(response.Body).Decode(&parsed); err != nil {
+		return fmt.Errorf("%s is no response of a node: %w", response.Status, err)
+	} else if parsed.Error != nil {
+		return parsed.Error
+	}
+	return nil
+}
+
 func (n *Node) request(method, path string, body, data any) {
 	n.t.Helper()
-	if err := n.client.Do(context.Background(), method, path, body, data); err != nil {
+	if err := n.send(method, path, body, data); err != nil {
 		n.t.Fatalf("assenttest: %s: %v", path, err)
 	}
 }
@@ -90,31 +125,38 @@ func (n *Node) request(method, path string, body, data any) {
 // cleanUpWith does not fail the test, which may have stopped its database by then. The next test resets the node too.
 func (n *Node) cleanUpWith(method, path string, body any) {
 	n.t.Cleanup(func() {
-		if err := n.client.Do(context.Background(), method, path, body, nil); err != nil {
+		if err := n.send(method, path, body, nil); err != nil {
 			n.t.Logf("assenttest: %s: %v", path, err)
 		}
 	})
 }
 
-// WaitIdle returns when the node has read every outbox, and has nothing to do but wait for a date, a signal or the next
-// attempt of a failed call. After ten seconds it fails the test, and names the work that is still going on.
-func (n *Node) WaitIdle() {
+// WaitOption changes one call of WaitIdle or Skip.
+type WaitOption int
+
+// AllowFailures is for a test that expects a callback, a run or a delivery to keep failing.
+const AllowFailures WaitOption = 1
+
+// WaitIdle returns when the node has read every outbox, and has nothing to do but wait for a date or a signal. It fails
+// the test with the last error of a call that keeps failing, or after ten seconds with the work that is still going on.
+func (n *Node) WaitIdle(options ...WaitOption) {
 	n.t.Helper()
-	n.request(http.MethodPost, "/dev/idle", struct{}{}, nil)
+	n.request(http.MethodPost, "/dev/idle", map[string]any{"allowFailures": slices.Contains(options, AllowFailures)}, nil)
 }
 
-// Skip lets that time pass on the node, which meets the deadlines in their order and is then idle. It does not change the
-// clock of the test or of the database.
-func (n *Node) Skip(duration time.Duration) {
+// Skip lets that time pass on the node, which meets the deadlines in their order and is then idle, as after WaitIdle. It
+// does not change the clock of the test or of the database.
+func (n *Node) Skip(duration time.Duration, options ...WaitOption) {
 	n.t.Helper()
-	n.request(http.MethodPost, "/dev/skip", map[string]int64{"ms": duration.Milliseconds()}, nil)
+	body := map[string]any{"ms": duration.Milliseconds(), "allowFailures": slices.Contains(options, AllowFailures)}
+	n.request(http.MethodPost, "/dev/skip", body, nil)
 }
 
 // Messages waits until the node is idle, and returns the messages that it has sent during this test, in their order.
 // One for a broker that is not registered counts as delivered.
 func (n *Node) Messages() []Message {
 	n.t.Helper()
-	n.WaitIdle()
+	n.WaitIdle(AllowFailures) // a receiver need not exist
 	var sent struct{ Messages []listedMessage }
 	n.request(http.MethodGet, "/dev/messages", nil, &sent)
 	messages := make([]Message, len(sent.Messages))

@@ -23,11 +23,13 @@ var (
 		return cmp.Or(strings.TrimSpace(first), rand.Text()+rand.Text())
 	})
 	startOnce = sync.OnceValues(func() (string, error) { return startProgram(cmp.Or(os.Getenv("ASSENTD"), "assentd")) })
+	// startedNode keeps the garbage collector from closing the node's input.
+	startedNode *exec.Cmd
 )
 
 func findEndpoints() (_ []string, err error) {
 	endpoints := os.Getenv("ASSENT_TEST_ENDPOINTS")
-	if endpoints == "" {
+	if strings.Trim(endpoints, ", ") == "" {
 		endpoints, err = startOnce()
 	}
 	return strings.Fields(strings.ReplaceAll(endpoints, ",", " ")), err
@@ -64,6 +66,6 @@ func startProgram(program string) (endpoints string, err error) {
 		text, _ := io.ReadAll(log)
 		return "", fmt.Errorf("assenttest: %s dev has not started (%v): %s%s", program, end, line, text)
 	}
-	go func() { _ = node.Wait() }() // which also keeps the garbage collector from closing the node's input
+	startedNode = node
 	return ready.Endpoints, nil
 }

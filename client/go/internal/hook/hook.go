@@ -33,3 +33,7 @@ type Service struct {
 
 // Open takes an *assent.Service.
 var Open func(service any) Service
+
+// StartSharedGoroutines starts those that last as long as the program, so that none belongs to a bubble of
+// testing/synctest.
+var StartSharedGoroutines func()
