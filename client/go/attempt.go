@@ -53,7 +53,7 @@ func (e *envelope) judge() (verdict, json.RawMessage, error) {
 		return settled, e.Data, nil
 	case e.Error == nil:
 		return mayHaveRun, nil, fmt.Errorf("HTTP %d without a response of assent", e.Status)
-	case e.Status == 429 || e.Status == 503 || e.Status == 507 || e.Error.Code == "FOREIGN":
+	case e.Status == 307 || e.Status == 429 || e.Status == 503 || e.Status == 507 || e.Error.Code == "FOREIGN":
 		return notRun, nil, e.Error
 	case e.Status >= 500 && e.Status != 501:
 		return mayHaveRun, nil, e.Error

@@ -141,6 +141,8 @@ func (c *Client) attemptBatch(members []*member) []attemptResult {
 	}
 	if whole.err == nil && (json.Unmarshal(whole.data, &batch) != nil || len(batch.Responses) != len(members)) {
 		whole.verdict, whole.err = mayHaveRun, errors.New("the response to a batch does not have its members")
+	} else if whole.err != nil && whole.verdict != mayHaveRun { // another member may be the cause, so each tries alone
+		whole.verdict = notRun
 	}
 	results := slices.Repeat([]attemptResult{whole}, len(members))
 	for i := range results {

@@ -129,7 +129,7 @@ func (c *caller[Tx]) describeFailure(err error) fields {
 	if outcome, ok := err.(*OutcomeError); ok {
 		err = outcome.cause
 	}
-	failed := fields{"xid": c.xid, "branch": c.key.branch, "message": shortenMessage(err.Error()), "refused": errors.Is(err, ErrRefused)}
+	failed := fields{"xid": c.xid, "branch": c.key.branch, "message": describeError(err), "refused": errors.Is(err, ErrRefused)}
 	maps.Copy(failed, c.rollback)
 	return fields{"failed": failed}
 }

@@ -25,9 +25,9 @@ func readID(header http.Header, name string) string {
 	return header.Get(name)
 }
 
-// isCallbackSigned verifies the registered path, whatever a proxy has made of it. An operator may have corrected the
+// verifyCallback verifies the registered path, whatever a proxy has made of it. An operator may have corrected the
 // URL to another of the step's names, which keeps the key.
-func (s *Service[Tx]) isCallbackSigned(name string, names []string, r *http.Request, body []byte) bool {
+func (s *Service[Tx]) verifyCallback(name string, names []string, r *http.Request, body []byte) error {
 	var derived []string
 	subject := readID(r.Header, "Assent-Branch")
 	if name == processName {
@@ -39,7 +39,10 @@ func (s *Service[Tx]) isCallbackSigned(name string, names []string, r *http.Requ
 		}
 	}
 	base, err := parseBaseURL(s.config.URL)
-	return err == nil && isSigned("Assent-Signature", derived, r, base.EscapedPath()+callbackPath+name, body)
+	if err != nil {
+		return errUnsigned
+	}
+	return s.verifyCall("Assent-Signature", derived, r, base.EscapedPath()+callbackPath+name, body)
 }
 
 func writeJSON(w http.ResponseWriter, status int, body fields) {
@@ -58,8 +61,11 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 		names = declared.names
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallbackBytes))
-	if err != nil || !s.isCallbackSigned(name, names, r, body) {
-		http.Error(w, "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY", http.StatusUnauthorized)
+	if err == nil {
+		err = s.verifyCallback(name, names, r, body)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusUnauthorized)
 		return
 	}
 	ctx := continueTrace(r.Context(), r.Header)
@@ -75,7 +81,7 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 	case name == processName:
 		hasUndone, err = s.serveProcess(ctx, r.Header, op, key, body)
 	case declared == nil:
-		err = fmt.Errorf("assent: this service has no step %s: declare it, or list it in FormerNames", name)
+		err = makeCodeError("this service has no step %s: declare it, or list it in FormerNames", name)
 	default:
 		hasUndone, err = s.runCallback(ctx, declared, op, key, body)
 	}
@@ -85,9 +91,9 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 		w.Header().Set("Assent-Work", "none")
 	}
 	switch {
-	case err != nil: // an error of the application may contain business data
+	case err != nil:
 		s.config.getLogger().ErrorContext(ctx, "assent: a callback has failed", "op", op, "step", name, "xid", key.xid, "error", err)
-		http.Error(w, fmt.Sprintf("the %s of the step %s has failed; see the service's log", op, name), http.StatusInternalServerError)
+		http.Error(w, s.describeToCluster("the "+op+" of the step "+name, err), http.StatusInternalServerError)
 	case result != nil:
 		writeJSON(w, http.StatusOK, fields{"step": "done", "result": storedResult{result}})
 	case isDone:

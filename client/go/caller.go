@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"assent/internal/sqlstate"
 )
 
 const (
@@ -66,7 +68,8 @@ type caller[Tx any] struct {
 // context, here and in other services. Without a step it never contacts the cluster.
 //
 // If work, a step or the commit fails, the error is an *OutcomeError that matches the cause and ErrRolledBack. It
-// matches ErrUnknown instead if any work may have committed.
+// matches ErrUnknown instead if any work may have committed. When ctx ends, Transaction no longer waits for the
+// cluster, and the compensations follow in the background.
 func (s *Service[Tx]) Transaction(ctx context.Context, work func(context.Context, Tx) error, options ...TransactionOption) error {
 	if isJoined, err := s.joinCheck(ctx, work); isJoined {
 		return err
@@ -189,7 +192,7 @@ func (c *caller[Tx]) insertRow(ctx context.Context, mayTravelWithCommit bool) (e
 
 // reviewTable returns the error of the row's insert. A restore may have replaced the table that the service knows.
 func (c *caller[Tx]) reviewTable(err error) error {
-	if readSQLState(err) == nullViolation {
+	if sqlstate.Read(err) == nullViolation {
 		c.service.guardTable.forget()
 	}
 	return err
@@ -286,14 +289,11 @@ func (c *caller[Tx]) commit(ctx context.Context) error {
 	return nil
 }
 
-// rollBack is for a transaction whose row cannot commit. If the cluster is not told, its timeout does the same.
+// rollBack is for a transaction whose row cannot commit. It waits for the compensations only until ctx ends.
 func (c *caller[Tx]) rollBack(ctx context.Context, cause error) error {
 	c.close(cause)
 	cause = c.service.rollBackLocal(ctx, c.local, cause)
-	ctx, cancel := detach(ctx)
-	defer cancel()
-	ended := c.claimRequests(ctx)
-	body, outcome := fields{}, ErrRolledBack
+	ended, body, outcome := c.read(), fields{}, ErrRolledBack
 	if ended.isHeuristic || errors.Is(cause, errEnded) {
 		body["outcome"], outcome = "HEURISTIC", ErrUnknown
 	}
@@ -301,13 +301,19 @@ func (c *caller[Tx]) rollBack(ctx context.Context, cause error) error {
 		body["failedBranch"], body["failure"] = ended.failedBranch, ended.failureMessage
 	}
 	if c.rollback = body; ended.mayHaveBegun && !c.isCall {
-		body["xid"], body["reason"], body["callerBranch"] = c.xid, "the caller has failed", c.key.branch
-		err := c.cluster.send(ctx, request{method: http.MethodPost, path: "/transaction/rollback", wait: compensationWait, body: body, isUrgent: true})
-		if err != nil && !hasCode(err, "TXN_NOT_FOUND") {
-			c.service.config.getLogger().WarnContext(ctx, "assent: a rollback is left to the cluster", "xid", c.xid, "error", err)
-		}
+		c.service.runDetached(ctx, func(ctx context.Context) { c.requestRollback(ctx, body) })
 	}
 	return &OutcomeError{c.xid, outcome, cause}
+}
+
+// requestRollback may fail, since the cluster's timeout then does the same.
+func (c *caller[Tx]) requestRollback(ctx context.Context, body fields) {
+	c.claimRequests(ctx)
+	body["xid"], body["reason"], body["callerBranch"] = c.xid, "the caller has failed", c.key.branch
+	err := c.cluster.send(ctx, request{method: http.MethodPost, path: "/transaction/rollback", wait: compensationWait, body: body, isUrgent: true})
+	if err != nil && !hasCode(err, "TXN_NOT_FOUND") {
+		c.service.config.getLogger().WarnContext(ctx, "assent: a rollback is left to the cluster", "xid", c.xid, "error", err)
+	}
 }
 
 // queryCaller finds the caller's row, or bars it.

@@ -86,6 +86,22 @@ func NewClient(config Config) (*Client, error) {
 
 func (c *Client) beginLife() { c.life, c.endLife = context.WithCancel(context.Background()) }
 
+// runDetached runs a clean-up that the end of ctx does not stop, but waits for it only until then.
+func (c *Client) runDetached(ctx context.Context, work func(context.Context)) {
+	detached, cancel := detach(ctx)
+	stop, done := context.AfterFunc(c.life, cancel), make(chan struct{})
+	c.background.start(func() {
+		defer close(done)
+		defer cancel()
+		defer stop()
+		work(detached)
+	})
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
 // Format prints the settings of a Client or a Service without their secrets.
 func (c *Client) Format(state fmt.State, verb rune) { c.config.Format(state, verb) }
 
@@ -99,7 +115,7 @@ func (c *Client) encode(ctx context.Context, r request) (encoded *encodedRequest
 	if len(c.nodes) == 0 {
 		return nil, suggestFixture(errNoNode)
 	}
-	encoded = &encodedRequest{method: r.method, path: r.path, trace: http.Header{}, wait: r.wait, isUrgent: r.isUrgent,
+	encoded = &encodedRequest{method: r.method, path: r.path, trace: c.readTrace(ctx), wait: r.wait, isUrgent: r.isUrgent,
 		end: time.Now().Add(requestTimeout + r.wait), generation: c.generation.Load()}
 	if r.method != http.MethodGet && r.path != concludePath {
 		encoded.key = drawHex(16)
@@ -107,7 +123,6 @@ func (c *Client) encode(ctx context.Context, r request) (encoded *encodedRequest
 	if r.wait > 0 {
 		encoded.path += fmt.Sprintf("?waitMs=%d", r.wait.Milliseconds())
 	}
-	c.config.InjectTrace(ctx, encoded.trace)
 	if r.body != nil {
 		encoded.body, err = json.Marshal(r.body)
 	}
@@ -162,14 +177,17 @@ func (c *Client) repeat(ctx context.Context, r *encodedRequest, last attemptResu
 			quickTries--
 		}
 		if !mayRepeat {
-			return nil, explainFailure(last, isInDoubt)
+			return nil, explainFailure(ctx, last, isInDoubt)
 		}
 		last = c.attempt(ctx, r, last.turn+1, generation, limit)
 	}
 	return last.data, last.err
 }
 
-func explainFailure(last attemptResult, isInDoubt bool) error {
+func explainFailure(ctx context.Context, last attemptResult, isInDoubt bool) error {
+	if ended := ctx.Err(); ended != nil && last.verdict != rejected && !errors.Is(last.err, ended) {
+		last.err = fmt.Errorf("%w: %w", last.err, ended)
+	}
 	if isInDoubt {
 		return &OutcomeError{outcome: ErrUnknown, cause: last.err}
 	}

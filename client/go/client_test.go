@@ -182,3 +182,41 @@ func TestPrintingShowsNoSecret(t *testing.T) {
 		t.Error(text.String())
 	}
 }
+
+func TestAMemberOfABatchIsRepeatedAloneUnlessItsOwnResponseIsFinal(t *testing.T) {
+	const moved = `{"status":307,"success":false,"error":{"code":"NOT_LEADER"}}`
+	for name, serveBatch := range map[string]http.HandlerFunc{
+		"a refused batch": refuseWith(400, "INVALID"),
+		"a former leader": func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"success":true,"data":{"responses":[%s,%s]}}`, moved, moved)
+		},
+	} {
+		client, err := NewClient(Config{Endpoints: []string{startNode(t, "aa", func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/api/v1/batch" {
+				serveBatch(w, r)
+			} else {
+				fmt.Fprint(w, `{"success":true}`)
+			}
+		})}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		encoded, _ := client.encode(t.Context(), request{method: http.MethodPost, path: stepPath, body: fields{}})
+		for _, first := range client.attemptBatch([]*member{{encodedRequest: encoded}, {encodedRequest: encoded}}) {
+			if _, err := client.repeat(t.Context(), encoded, first, 0); first.err == nil || err != nil {
+				t.Error(name, first.err, err)
+			}
+		}
+	}
+}
+
+func TestATraceThatWouldFailARequestIsDropped(t *testing.T) {
+	long := strings.Repeat("x", maxTraceBytes+1)
+	client, _ := NewClient(Config{})
+	for given, kept := range map[[2]string]int{{"00", "a=b"}: 2, {"00", long}: 1, {"00", "a\nb"}: 1, {long, "a=b"}: 0} {
+		ctx := continueTrace(t.Context(), http.Header{"Traceparent": {given[0]}, "Tracestate": {given[1]}})
+		if header := client.readTrace(ctx); len(header) != kept {
+			t.Error(header)
+		}
+	}
+}

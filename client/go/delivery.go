@@ -28,9 +28,11 @@ type delivery struct {
 
 // deliveryFunctions are the application's, for JSON.
 type deliveryFunctions[Tx any] struct {
-	action      func(ctx context.Context, tx Tx, payload json.RawMessage) (json.RawMessage, error)
-	compensate  storedCallback[Tx]
-	keepsResult bool
+	action     func(ctx context.Context, tx Tx, payload json.RawMessage) (json.RawMessage, error)
+	compensate storedCallback[Tx]
+	// compensateWait takes a result that another service has acknowledged, which may have further fields.
+	compensateWait storedCallback[Tx]
+	keepsResult    bool
 }
 
 func adaptFunctions[Tx, A, R any](action func(context.Context, Tx, A) (R, error), compensate func(context.Context, Tx, Call[A, R]) error,
@@ -39,14 +41,14 @@ func adaptFunctions[Tx, A, R any](action func(context.Context, Tx, A) (R, error)
 		run := func(ctx context.Context, tx Tx, call Call[A, R]) error {
 			value, err := action(ctx, tx, call.Argument)
 			if err == nil && keepsResult {
-				result, _, err = encodeResult(value)
+				result, _, err = encodeResult(value, sharedForm)
 			}
 			return err
 		}
-		err = decodeCall(run)(ctx, tx, payload, nil, false)
+		err = decodeCallAs(sharedForm, sharedForm, run)(ctx, tx, payload, nil, false)
 		return result, err
 	}
-	return deliveryFunctions[Tx]{adapted, decodeCall(compensate), keepsResult}
+	return deliveryFunctions[Tx]{adapted, decodeCallAs(sharedForm, storedForm, compensate), decodeCallAs(sharedForm, sharedForm, compensate), keepsResult}
 }
 
 func readDelivery(header http.Header, key rowKey) delivery {
@@ -193,7 +195,7 @@ func (l *local[Tx]) runAction(ctx context.Context, d *delivery, functions delive
 	}
 	result, err := functions.action(ctx, l.tx, d.payload)
 	if errors.Is(err, ErrRefused) { // the row keeps a delayed copy from succeeding
-		d.report.Outcome, d.report.Error, l.sentRows = "failure", fmt.Sprintf("%.250s", err.Error()), nil
+		d.report.Outcome, d.report.Error, l.sentRows = "failure", fmt.Sprintf("%.250s", describeError(err)), nil
 		if _, err := l.exec(ctx, "rollback to savepoint assent_guard"); err != nil {
 			return err
 		}
@@ -214,7 +216,7 @@ func (l *local[Tx]) compensateWait(ctx context.Context, d *delivery, functions d
 	} else if l.found.state != stateNone {
 		return nil
 	}
-	if err := functions.compensate(ctx, l.tx, d.payload, d.result, true); err != nil {
+	if err := functions.compensateWait(ctx, l.tx, d.payload, d.result, true); err != nil {
 		return err
 	}
 	return l.finish(ctx, stateDone, nil)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"assent/internal/sqlstate"
 )
 
 // local is a database transaction, with what the guard and the outbox must know about it.
@@ -74,7 +76,7 @@ func (l *local[Tx]) runLast(ctx context.Context) (err error) {
 
 // explainLast recognizes a guard row that has gone, which on PostgreSQL only the application can cause.
 func (l *local[Tx]) explainLast(err error) error {
-	if err != nil && l.key.xid != "" && readSQLState(err) == divisionByZero {
+	if err != nil && l.key.xid != "" && sqlstate.Read(err) == divisionByZero {
 		return l.monitor.NoteEnd()
 	}
 	return err
@@ -135,7 +137,7 @@ func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan, global *tr
 func (l *local[Tx]) checkContinuity(ctx context.Context, isSuspect bool) error {
 	_, err := l.exec(ctx, l.dialect.choose("savepoint assent_end", "release savepoint assent_begin"))
 	const noTransaction = "25P01"
-	if err != nil && isSuspect && (l.dialect == MySQL || readSQLState(err) == noTransaction) {
+	if err != nil && isSuspect && (l.dialect == MySQL || sqlstate.Read(err) == noTransaction) {
 		return l.monitor.NoteEnd()
 	}
 	return err

@@ -129,8 +129,7 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 		return "", errors.New("assent: a step cannot start, signal or cancel a process, because its rollback could not undo that")
 	}
 	m := message{url: url, headers: map[string]string{}, options: fields{}}
-	trace := http.Header{}
-	s.config.InjectTrace(ctx, trace)
+	trace := s.readTrace(ctx)
 	for _, name := range traceHeaders {
 		if value := trace.Get(name); value != "" {
 			m.headers[name] = value

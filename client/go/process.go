@@ -261,10 +261,9 @@ func (p *Process[Tx, I, R]) Status(ctx context.Context, id string, wait time.Dur
 	} else if found.Name != p.declared.name {
 		return state, fmt.Errorf("assent: the id %s belongs to the process %s, not to %s", id, found.Name, p.declared.name)
 	}
-	if state = found.ProcessState; len(found.Result) > 0 {
-		if err = json.Unmarshal(found.Result, &state.Result); err != nil {
-			err = fmt.Errorf("assent: the result of the process %s does not fit its type: %w", id, err)
-		}
+	state = found.ProcessState
+	if err = decodeValue(found.Result, &state.Result, observedForm); err != nil {
+		err = fmt.Errorf("assent: the result of the process %s does not fit its type: %w", id, err)
 	}
 	return state, err
 }

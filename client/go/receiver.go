@@ -47,8 +47,8 @@ func Receive[Tx, A, R any](s *Service[Tx], action func(context.Context, Tx, A) (
 			http.Error(w, "the body is too large, or has not arrived", http.StatusBadRequest)
 			return
 		}
-		if !collected.acceptsUnsigned && !s.isSentByService(r, body, collected.secrets) {
-			http.Error(w, "the call lacks a valid signature: its sender needs this service's ASSENT_PROPAGATION_KEY", http.StatusUnauthorized)
+		if err := s.verifySender(r, body, collected); err != nil {
+			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
 		}
 		d, err := parseCall(r.Header, body)
@@ -73,17 +73,22 @@ func Receive[Tx, A, R any](s *Service[Tx], action func(context.Context, Tx, A) (
 	})
 }
 
-func (c *Client) isSentByService(r *http.Request, body []byte, secrets []string) bool {
+func (c *Client) verifySender(r *http.Request, body []byte, options receiveOptions) error {
+	if options.acceptsUnsigned {
+		return nil
+	}
 	var derived []string
 	for _, key := range c.config.Keys {
 		derived = append(derived, deriveSenderKey(key, readID(r.Header, "Assent-Xid")))
 	}
 	for _, target := range c.listTargets(r) {
-		if isSigned("Assent-Sender-Signature", derived, r, target, body) || isSigned("Assent-Signature", secrets, r, target, body) {
-			return true
+		for name, keys := range map[string][]string{"Assent-Sender-Signature": derived, "Assent-Signature": options.secrets} {
+			if err := c.verifyCall(name, keys, r, target, body); err != errUnsigned {
+				return err
+			}
 		}
 	}
-	return false
+	return errUnsigned
 }
 
 // makeScopedKey returns the key that guard-sql.md specifies.
@@ -133,9 +138,9 @@ func (c *Client) respondToCall(ctx context.Context, w http.ResponseWriter, d del
 		http.Error(w, err.Error(), http.StatusGone)
 	case errors.Is(err, errContradicted), errors.Is(err, ErrRefused) && !errors.Is(err, ErrUnknown):
 		http.Error(w, "the call is refused", http.StatusConflict)
-	case err != nil: // an error of the application may contain business data
+	case err != nil:
 		c.config.getLogger().ErrorContext(ctx, "assent: a received call has failed", "op", d.report.Op, "xid", d.report.XID, "error", err)
-		http.Error(w, "the call has failed; see the service's log", http.StatusInternalServerError)
+		http.Error(w, c.describeToCluster("the call", err), http.StatusInternalServerError)
 	case d.report.Outcome != "success":
 		http.Error(w, cmp.Or(d.report.Error, "the action follows its compensation"), http.StatusConflict)
 	default:

@@ -134,10 +134,7 @@ func (r *Run[Tx]) describeMismatch(code string) string {
 
 // decodeValue follows an operation, or precedes the first.
 func (r *Run[Tx]) decodeValue[V any](subject string, stored json.RawMessage) (value V) {
-	if len(stored) == 0 {
-		return value
-	}
-	if err := json.Unmarshal(stored, &value); err != nil {
+	if err := decodeValue(stored, &value, storedForm); err != nil {
 		r.beginOperation()
 		defer r.mu.Unlock()
 		r.suspend(fmt.Sprintf("at position %d, %s does not fit its type: %v", max(r.position-1, 0), subject, err))
@@ -190,7 +187,7 @@ func makeStop(message string) fields {
 }
 
 func makeFailure(err error) fields {
-	return fields{"end": fields{"failure": shortenMessage(err.Error())}}
+	return fields{"end": fields{"failure": describeError(err)}}
 }
 
 // post sends an operation at the journal's end. If that is refused, it may return a request to send in its place.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -55,16 +56,22 @@ func signCall(key, sentMs, method, target string, header http.Header, body []byt
 	return signLines(key, append(lines, string(body))...)
 }
 
-// isSigned reports whether the header of that name has a recent signature of the cluster's call with one of the keys.
-func isSigned(name string, keys []string, r *http.Request, target string, body []byte) bool {
+var errUnsigned = errors.New("the signature is missing, or does not match: check ASSENT_PROPAGATION_KEY")
+
+// verifyCall fails unless the header of that name has a recent signature of the cluster's call with one of the keys.
+// The error is errUnsigned unless only the time is wrong. A test may have moved its clock.
+func (c *Client) verifyCall(name string, keys []string, r *http.Request, target string, body []byte) error {
 	parts := signaturePattern.FindStringSubmatch(r.Header.Get(name))
-	if parts == nil {
-		return false
+	if parts == nil || !slices.ContainsFunc(keys, func(key string) bool {
+		return key != "" && isSameHash(signCall(key, parts[1], r.Method, target, r.Header, body), parts[2])
+	}) {
+		return errUnsigned
 	}
 	sentMs, _ := strconv.ParseInt(parts[1], 10, 64)
-	return time.Since(time.UnixMilli(sentMs)).Abs() <= maxSignatureAge && slices.ContainsFunc(keys, func(key string) bool {
-		return key != "" && isSameHash(signCall(key, parts[1], r.Method, target, r.Header, body), parts[2])
-	})
+	if age := time.Since(time.UnixMilli(sentMs)); age.Abs() > maxSignatureAge && c.test == nil {
+		return fmt.Errorf("the signature is %.0f s old: check the clocks", age.Seconds())
+	}
+	return nil
 }
 
 // signRequest decodes the target, because clients, proxies and servers encode it differently. url.PathUnescape

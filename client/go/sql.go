@@ -3,8 +3,8 @@ package assent
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
-	"strings"
 )
 
 // SQL adapts database/sql. Steps run in the second pool, which may be the first one if that has no limit.
@@ -39,8 +39,7 @@ func (d *sqlDatabase[Tx]) Begin(ctx context.Context, options BeginOptions) (tx T
 	} else if d.steps == d.callers && d.steps.Stats().MaxOpenConnections > 0 {
 		return tx, nil, errors.New("assent: callers could hold every connection of a limited pool: give the adapter a second pool for steps")
 	}
-	tx, err = d.begin(context.WithValue(ctx, loanKey{}, &session.loan), openBorrower(), &sql.TxOptions{Isolation: options.Isolation})
-	if err != nil {
+	if tx, err = d.beginLoan(ctx, &session.loan, options.Isolation); err != nil {
 		return tx, nil, err
 	}
 	if session.tx = d.unwrap(tx); options.First != nil {
@@ -49,6 +48,19 @@ func (d *sqlDatabase[Tx]) Begin(ctx context.Context, options BeginOptions) (tx T
 		}
 	}
 	return tx, session, err
+}
+
+// beginLoan survives stale connections. database/sql does that by opening a new connection for its last attempt, but
+// a new connection of the borrower is only the pool's next one. Each failure discards those that it has tried.
+func (d *sqlDatabase[Tx]) beginLoan(ctx context.Context, terms *loan, isolation sql.IsolationLevel) (Tx, error) {
+	ctx, options := context.WithValue(ctx, loanKey{}, terms), &sql.TxOptions{Isolation: isolation}
+	tx, err := d.begin(ctx, openBorrower(), options)
+	if errors.Is(err, driver.ErrBadConn) {
+		for stale := terms.pool.Stats().OpenConnections; stale >= 0 && errors.Is(err, driver.ErrBadConn); stale-- {
+			tx, err = d.begin(ctx, openBorrower(), options)
+		}
+	}
+	return tx, err
 }
 
 type sqlExecutor struct{ tx *sql.Tx }
@@ -85,7 +97,7 @@ type sqlSession struct {
 func (s *sqlSession) Rollback(context.Context) { _ = s.tx.Rollback() }
 
 func (s *sqlSession) Commit(ctx context.Context, last *Statement) error {
-	if last == nil && s.dialect == PostgreSQL && s.hasFailed.Load() { // its COMMIT would roll back, which drivers report differently
+	if last == nil && s.dialect == PostgreSQL && s.mayHaveFailed.Load() { // its COMMIT would roll back, which drivers report differently
 		last = &Statement{SQL: "select 1"}
 	}
 	if last != nil {
@@ -100,18 +112,8 @@ func (s *sqlSession) Commit(ctx context.Context, last *Statement) error {
 		return nil
 	}
 	s.Rollback(ctx)
-	state := readSQLState(err)
-	if isRefused := strings.HasPrefix(state, "23") || state == "40001" || state == "40P01"; isRefused || !s.hasSentCommit.Load() {
+	if !s.mayHaveCommitted.Load() {
 		return rolledBackError{err}
 	}
 	return err
-}
-
-// readSQLState knows the errors of pgx and lib/pq.
-func readSQLState(err error) string {
-	var coded interface{ SQLState() string }
-	if err != nil && errors.As(err, &coded) {
-		return coded.SQLState()
-	}
-	return ""
 }

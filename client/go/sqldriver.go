@@ -10,6 +10,8 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+
+	"assent/internal/sqlstate"
 )
 
 var openBorrower = sync.OnceValue(func() *sql.DB {
@@ -22,10 +24,10 @@ type loanKey struct{}
 
 // loan is what a transaction shares with its driver.
 type loan struct {
-	pool                                *sql.DB
-	dialect                             Dialect
-	monitor                             *Monitor
-	mayCommit, hasSentCommit, hasFailed atomic.Bool
+	pool                                       *sql.DB
+	dialect                                    Dialect
+	monitor                                    *Monitor
+	mayCommit, mayHaveCommitted, mayHaveFailed atomic.Bool
 }
 
 type borrower struct{}
@@ -79,7 +81,7 @@ type borrowedConn struct {
 	*loan
 	giveBack func(error)
 	tx       driver.Tx
-	isClean  bool // the transaction has ended without an error
+	isClean  bool // the transaction has ended, and the connection is usable
 }
 
 // needsManualCommit is true where a deadlock ends the transaction, so that a further statement would commit alone.
@@ -100,10 +102,18 @@ func (c *borrowedConn) Commit() error {
 		_ = c.Rollback() // database/sql is done with the transaction in any case
 		return errOwnCommit
 	}
-	c.hasSentCommit.Store(true)
 	err := c.tx.Commit()
-	c.isClean = err == nil
+	c.isClean = err == nil || (sqlstate.IsRefusal(err) && c.isAlive())
+	c.mayHaveCommitted.Store(err == nil || !c.isClean)
 	return err
+}
+
+// isAlive tells a server that has refused a statement from one that has crashed during it.
+func (c *borrowedConn) isAlive() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), attemptTimeout)
+	defer cancel()
+	_, err := c.contextConn.ExecContext(ctx, c.dialect.choose("select 1", "rollback"), nil)
+	return err == nil
 }
 
 func (c *borrowedConn) Rollback() error {
@@ -127,7 +137,7 @@ func (c *borrowedConn) Close() error {
 
 func (c *borrowedConn) noteError(err error) error {
 	if err != nil && err != driver.ErrSkip {
-		c.hasFailed.Store(true)
+		c.mayHaveFailed.Store(true)
 	}
 	return err
 }
@@ -152,8 +162,8 @@ func (c *borrowedConn) PrepareContext(ctx context.Context, query string) (driver
 	if err := c.monitor.Check(query); err != nil {
 		return nil, err
 	}
-	statement, err := c.contextConn.PrepareContext(ctx, query)
-	return statement, c.noteError(err)
+	c.mayHaveFailed.Store(true) // the errors of the statement bypass this connection
+	return c.contextConn.PrepareContext(ctx, query)
 }
 
 func (c *borrowedConn) CheckNamedValue(value *driver.NamedValue) error {

@@ -14,7 +14,7 @@ import (
 const changePath = "/transaction/branch/change"
 
 // Call is what a callback learns about its step. The argument and the result are stored as JSON, and a step
-// whose values would lose anything by that is refused.
+// whose values would lose anything by that is refused. A time.Time keeps its zone. See also Removed.
 type Call[A, R any] struct {
 	Argument A
 	Result   R
@@ -110,13 +110,13 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 			return result, ErrNoTransaction
 		}
 		err = t.runStep(func() error {
-			stored, copied, err := encodeValue(argument)
+			stored, copied, err := encodeValue(argument, storedForm)
 			if err != nil {
 				return fmt.Errorf("assent: the argument of the step %s: %w", name, err)
 			}
 			return s.runStep(ctx, t, declared, stored, func(ctx context.Context, tx Tx) (kept json.RawMessage, err error) {
 				if result, err = try(ctx, tx, copied); err == nil && declared.keepsResult {
-					kept, result, err = encodeResult(result)
+					kept, result, err = encodeResult(result, storedForm)
 				}
 				return kept, err
 			})
@@ -128,19 +128,21 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 func hasResult[R any]() bool { return reflect.TypeFor[R]().Size() > 0 }
 
 func decodeCall[Tx, A, R any](callback func(context.Context, Tx, Call[A, R]) error) storedCallback[Tx] {
+	return decodeCallAs(storedForm, storedForm, callback)
+}
+
+func decodeCallAs[Tx, A, R any](argumentForm, resultForm json.Options, callback func(context.Context, Tx, Call[A, R]) error) storedCallback[Tx] {
 	if callback == nil {
 		return nil
 	}
 	return func(ctx context.Context, tx Tx, argument, result json.RawMessage, hasCommitted bool) error {
 		call := Call[A, R]{HasCommitted: hasCommitted}
-		if len(argument) > 0 {
-			if err := json.Unmarshal(argument, &call.Argument); err != nil {
-				return fmt.Errorf("assent: the stored argument does not fit its type: %w", err)
-			}
+		if err := decodeValue(argument, &call.Argument, argumentForm); err != nil {
+			return makeCodeError("the stored argument does not fit its type: %w", err)
 		}
-		if hasCommitted && len(result) > 0 {
-			if err := json.Unmarshal(result, &call.Result); err != nil {
-				return fmt.Errorf("assent: the stored result does not fit its type: %w", err)
+		if hasCommitted {
+			if err := decodeValue(result, &call.Result, resultForm); err != nil {
+				return makeCodeError("the stored result does not fit its type: %w", err)
 			}
 		}
 		return callback(ctx, tx, call)
@@ -192,7 +194,7 @@ func (s *Service[Tx]) runStep(ctx context.Context, t *transaction, declared *ste
 	})
 	if err != nil {
 		t.update(func(p *progress) {
-			p.noteFailedStep(key.branch, err.Error())
+			p.noteFailedStep(key.branch, describeError(err))
 			p.isHeuristic = p.isHeuristic || errors.Is(err, errEnded)
 		})
 	}

@@ -106,6 +106,8 @@ func CheckSteps[Tx, State any](ctx context.Context, s *Service[Tx], work func(co
 		err := s.Transaction(context.WithValue(ctx, clusterKey{}, cluster(simulated)), func(ctx context.Context, tx Tx) error {
 			return work(context.WithValue(ctx, checkKey{}, true), tx)
 		})
+		simulated.mu.Lock() // the rollback goes on after the end of ctx
+		defer simulated.mu.Unlock()
 		if simulated.failure != nil {
 			return simulated.failure
 		} else if err == nil && len(simulated.steps) == 0 {

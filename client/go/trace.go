@@ -3,11 +3,31 @@ package assent
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"assent/internal/hook"
 )
 
+const maxTraceBytes = 512 // of one header
+
 var traceHeaders = []string{"traceparent", "tracestate"}
+
+// readTrace returns the headers of the context's trace. Any client can choose their values, so it drops those that
+// would fail a request or an outbox row.
+func (c *Client) readTrace(ctx context.Context) http.Header {
+	header := http.Header{}
+	c.config.InjectTrace(ctx, header)
+	isInvalid := func(name string) bool {
+		value := header.Get(name)
+		return len(value) > maxTraceBytes || strings.ContainsFunc(value, func(r rune) bool { return (r < ' ' && r != '\t') || r > '~' })
+	}
+	if isInvalid("traceparent") {
+		clear(header)
+	} else if isInvalid("tracestate") {
+		header.Del("tracestate")
+	}
+	return header
+}
 
 // injectTrace is the default of Config.InjectTrace.
 func injectTrace(ctx context.Context, header http.Header) {

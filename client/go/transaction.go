@@ -8,15 +8,13 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
 
 const (
-	defaultTimeout  = time.Minute
-	maxFailureBytes = 500
-	stepPath        = "/transaction/step"
+	defaultTimeout = time.Minute
+	stepPath       = "/transaction/step"
 )
 
 // transaction is the global transaction as a caller, or a request that has joined it, knows it.
@@ -131,11 +129,6 @@ func (p *progress) noteFailedStep(branch, message string) {
 	if p.failedBranch == "" {
 		p.failedBranch, p.failureMessage = branch, shortenMessage(message)
 	}
-}
-
-// shortenMessage returns a text that the cluster accepts.
-func shortenMessage(message string) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(message[:min(len(message), maxFailureBytes)], "\x00", ""), "")
 }
 
 // noteBegin records that the cluster knows the transaction.

@@ -3,6 +3,7 @@ package assent
 import (
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"math/big"
@@ -11,11 +12,44 @@ import (
 
 const maxResultBytes = 64 << 10
 
+// The forms of JSON. Only the service that has stored a value reads it, whereas others read and write a shared one.
+var (
+	sharedForm = json.DefaultOptionsV1()
+	// observedForm is for a stored value on which no decision depends.
+	observedForm = jsonv2.JoinOptions(sharedForm, jsonv2.WithMarshalers(jsonv2.MarshalToFunc(encodeTime)),
+		jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(decodeTime)))
+	storedForm = jsonv2.JoinOptions(observedForm, jsonv2.RejectUnknownMembers(true))
+)
+
+// Removed is the type of a field that stored values may still have, and that the code no longer needs:
+//
+//	Coupon assent.Removed `json:",omitzero"`
+//
+// A stored field that its type lacks fails the callback, or stops the process, because the code would otherwise act on
+// a part of the value. To rename a field, keep its stored name in the tag.
+type Removed struct{}
+
+// UnmarshalJSON discards the stored value.
+func (*Removed) UnmarshalJSON([]byte) error { return nil }
+
+// MarshalJSON fails, so that new values never have the field.
+func (Removed) MarshalJSON() ([]byte, error) {
+	return nil, errors.New(`assent: a Removed field needs the option omitzero in its tag`)
+}
+
+// decodeValue leaves the value as it is if nothing was stored.
+func decodeValue(stored json.RawMessage, value any, form json.Options) error {
+	if len(stored) == 0 {
+		return nil
+	}
+	return jsonv2.Unmarshal(stored, value, form)
+}
+
 // encodeValue also returns the value as a callback will get it. The action and its caller get that copy too, so
 // it fails if JSON has lost any part.
-func encodeValue[T any](value T) (stored json.RawMessage, copied T, err error) {
-	if stored, err = json.Marshal(value); err == nil {
-		err = json.Unmarshal(stored, &copied)
+func encodeValue[T any](value T, form json.Options) (stored json.RawMessage, copied T, err error) {
+	if stored, err = jsonv2.Marshal(value, form); err == nil {
+		err = decodeValue(stored, &copied, form)
 	}
 	if err != nil {
 		return nil, copied, err
@@ -27,8 +61,8 @@ func encodeValue[T any](value T) (stored json.RawMessage, copied T, err error) {
 	return stored, copied, err
 }
 
-func encodeResult[R any](result R) (json.RawMessage, R, error) {
-	stored, copied, err := encodeValue(result)
+func encodeResult[R any](result R, form json.Options) (json.RawMessage, R, error) {
+	stored, copied, err := encodeValue(result, form)
 	if err != nil {
 		err = fmt.Errorf("assent: the result of a step: %w", err)
 	} else if len(stored) > maxResultBytes-len(`{"value":}`) {
@@ -39,7 +73,7 @@ func encodeResult[R any](result R) (json.RawMessage, R, error) {
 
 // encodeProcessValue is for an input, a signal, or the result of a call or a process.
 func encodeProcessValue[T any](subject string, value T) (json.RawMessage, error) {
-	stored, _, err := encodeValue(value)
+	stored, _, err := encodeValue(value, storedForm)
 	if err != nil {
 		return nil, fmt.Errorf("assent: %s: %w", subject, err)
 	} else if len(stored) > maxResultBytes {

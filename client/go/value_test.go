@@ -8,7 +8,7 @@ import (
 )
 
 func findEncodingError[T any](value T) error {
-	_, _, err := encodeValue(value)
+	_, _, err := encodeValue(value, storedForm)
 	return err
 }
 
@@ -43,5 +43,51 @@ func TestAValueThatJSONChangesIsRefused(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), path) {
 			t.Error(path, err)
 		}
+	}
+}
+
+func TestATimeKeepsItsZone(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, zone := range []*time.Location{berlin, time.UTC, time.FixedZone("", 3600), time.FixedZone("", -9000)} {
+		for _, year := range []int{2031, 1850} {
+			given := time.Date(year, time.March, 10, 9, 0, 0, 0, zone)
+			stored, copied, err := encodeValue([]*time.Time{&given, nil}, storedForm)
+			if err != nil || copied[0].AddDate(0, 1, 0).String() != given.AddDate(0, 1, 0).String() || copied[1] != nil {
+				t.Errorf("%v comes back from %s as %v, %v", given, stored, copied, err)
+			}
+		}
+	}
+	var plain time.Time
+	if err := decodeValue([]byte(`"2031-03-10T09:00:00+01:00"`), &plain, storedForm); err != nil || plain.UTC().Hour() != 8 {
+		t.Error(plain, err)
+	}
+	if err := decodeValue([]byte(`"2031-03-10T09:00:00+01:00[No/Where]"`), &plain, storedForm); err == nil {
+		t.Error("an unknown zone is ignored")
+	}
+	if stored, _, _ := encodeValue(time.Unix(0, 0).In(berlin), sharedForm); string(stored) != `"1970-01-01T01:00:00+01:00"` {
+		t.Errorf("other services get %s", stored)
+	}
+}
+
+func TestAStoredFieldThatItsTypeLacksMustBeDeclaredAsRemoved(t *testing.T) {
+	type line struct {
+		Amount int
+		Coupon Removed `json:",omitzero"`
+	}
+	var lines []line
+	if err := decodeValue([]byte(`[{"Cents": 2500}]`), &lines, storedForm); err == nil || !strings.Contains(err.Error(), "Cents") {
+		t.Error(err)
+	}
+	if err := decodeValue([]byte(`[{"Amount": 7, "Coupon": {"code": 1}}]`), &lines, storedForm); err != nil || lines[0].Amount != 7 {
+		t.Error(lines, err)
+	}
+	if stored, _, err := encodeValue(lines, storedForm); err != nil || string(stored) != `[{"Amount":7}]` {
+		t.Errorf("%s, %v", stored, err)
+	}
+	if err := findEncodingError(struct{ Coupon Removed }{}); err == nil || !strings.Contains(err.Error(), "omitzero") {
+		t.Error(err)
 	}
 }

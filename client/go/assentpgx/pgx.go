@@ -6,13 +6,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"assent"
+	"assent/internal/sqlstate"
 )
 
 var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
@@ -57,18 +57,24 @@ func (d *Database) Begin(ctx context.Context, options assent.BeginOptions) (pgx.
 	if options.IsCaller {
 		pool = d.callers
 	}
-	conn, err := pool.Acquire(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	tx, err := begin(ctx, conn.Conn(), pgx.TxOptions{IsoLevel: level}, options.First)
-	if err != nil {
+	// A connection that the server has closed is noticed only by its first statement, and is then discarded.
+	for failures := int32(0); ; failures++ {
+		conn, err := pool.Acquire(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		tx, err := begin(ctx, conn.Conn(), pgx.TxOptions{IsoLevel: level}, options.First)
+		if err == nil {
+			s := &session{conn: conn, monitor: options.Monitor}
+			s.root = handle{Tx: tx, session: s}
+			return &s.root, s, nil
+		}
+		isStale := conn.Conn().IsClosed() && ctx.Err() == nil
 		conn.Release() // which closes a connection that is in a transaction
-		return nil, nil, err
+		if !isStale || failures >= pool.Stat().MaxConns() {
+			return nil, nil, err
+		}
 	}
-	s := &session{conn: conn, monitor: options.Monitor}
-	s.root = handle{Tx: tx, session: s}
-	return &s.root, s, nil
 }
 
 func begin(ctx context.Context, conn *pgx.Conn, options pgx.TxOptions, first *assent.Statement) (pgx.Tx, error) {
@@ -125,6 +131,15 @@ func (s *session) Commit(ctx context.Context, last *assent.Statement) error {
 	if s.conn.Conn().IsClosed() {
 		return rolledBackError{pgconn.ErrConnClosed}
 	}
+	if last != nil && s.hasLargeObjects {
+		if _, err := s.root.Tx.Exec(ctx, last.SQL, last.Args...); err != nil {
+			return rolledBackError{err}
+		}
+		last = nil
+	}
+	if err := ctx.Err(); err != nil {
+		return rolledBackError{err}
+	}
 	err := s.sendCommit(ctx, last)
 	s.hasSentCommit = true
 	if isRefusal(err) {
@@ -133,29 +148,22 @@ func (s *session) Commit(ctx context.Context, last *assent.Statement) error {
 	return err
 }
 
-// isRefusal is false for the errors with which a pooler or a distributed database reports a lost commit.
+// isRefusal takes the response to COMMIT. The session survives only the severity ERROR.
 func isRefusal(err error) bool {
-	const connectionException, operatorIntervention, completionUnknown = "08", "57", "40003"
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return e.SeverityUnlocalized == "ERROR" && e.Code != completionUnknown &&
-			!strings.HasPrefix(e.Code, connectionException) && !strings.HasPrefix(e.Code, operatorIntervention)
+		return e.SeverityUnlocalized == "ERROR" && sqlstate.IsRefusal(e)
 	}
 	return errors.Is(err, pgx.ErrTxCommitRollback)
 }
 
 func (s *session) sendCommit(ctx context.Context, last *assent.Statement) error {
-	if last != nil && !s.hasLargeObjects {
-		var batch pgx.Batch // after an error, the server skips the rest
-		batch.Queue(last.SQL, last.Args...)
-		batch.Queue("commit")
-		return s.root.Tx.SendBatch(ctx, &batch).Close()
+	if last == nil {
+		return s.root.Tx.Commit(ctx)
 	}
-	if last != nil {
-		if _, err := s.root.Tx.Exec(ctx, last.SQL, last.Args...); err != nil {
-			return err
-		}
-	}
-	return s.root.Tx.Commit(ctx)
+	var batch pgx.Batch // after an error, the server skips the rest
+	batch.Queue(last.SQL, last.Args...)
+	batch.Queue("commit")
+	return s.root.Tx.SendBatch(ctx, &batch).Close()
 }
 
 func (s *session) Rollback(ctx context.Context) {

@@ -23,8 +23,8 @@ var (
 		return cmp.Or(strings.TrimSpace(first), rand.Text()+rand.Text())
 	})
 	startOnce = sync.OnceValues(func() (string, error) { return startProgram(cmp.Or(os.Getenv("ASSENTD"), "assentd")) })
-	// startedNode keeps the garbage collector from closing the node's input.
-	startedNode *exec.Cmd
+	// nodeInputs are kept from the garbage collector, which would close them.
+	nodeInputs []io.Writer
 )
 
 func findEndpoints() (_ []string, err error) {
@@ -46,7 +46,8 @@ func startProgram(program string) (endpoints string, err error) {
 	_ = os.Remove(log.Name())
 	node := exec.Command(program, "dev", "--port", "0", "--json", "--until-stdin-closes")
 	node.Stderr = log
-	if _, err := node.StdinPipe(); err != nil {
+	input, err := node.StdinPipe()
+	if err != nil {
 		return "", err
 	}
 	output, err := node.StdoutPipe()
@@ -66,6 +67,6 @@ func startProgram(program string) (endpoints string, err error) {
 		text, _ := io.ReadAll(log)
 		return "", fmt.Errorf("assenttest: %s dev has not started (%v): %s%s", program, end, line, text)
 	}
-	startedNode = node
+	nodeInputs = append(nodeInputs, input)
 	return ready.Endpoints, nil
 }

@@ -5,10 +5,15 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -182,4 +187,76 @@ func TestCompensationsEventsAndProcessesContinueTheTrace(t *testing.T) {
 		return err
 	}))
 	checkPayloads(t, node.Messages(), "compensation", "call", "call", "consumer")
+}
+
+func TestAFrozenClockStopsNoCallback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // whose clock stands in the year 2000
+		service, node := startNode(t)
+		announce := declareAnnouncement(service)
+		process := service.Process("frozen", func(run *assent.Run[*sql.Tx], number int) (int, error) {
+			run.Sleep(72 * time.Hour)
+			return run.Call("announce", func(ctx context.Context, _ *sql.Tx, number int) (int, error) { return announce(ctx, number) }, number)
+		})
+		checkSuccess(t, service.Transaction(background, func(ctx context.Context, _ *sql.Tx) error {
+			_, err := announce(ctx, 1)
+			return errors.Join(err, process.Start(ctx, "frozen", 2))
+		}))
+		node.Skip(72 * time.Hour)
+		checkPayloads(t, node.Messages(), "1", "2")
+	})
+}
+
+// failureRecorder keeps the message with which a fixture would fail its test.
+type failureRecorder struct {
+	testing.TB
+	failure error
+}
+
+func (r *failureRecorder) Fatalf(format string, args ...any) {
+	r.failure = fmt.Errorf(format, args...)
+	runtime.Goexit()
+}
+
+func TestWaitingReportsACallbackThatKeepsFailing(t *testing.T) {
+	db, recorder := openDatabase(t, assent.PostgreSQL), &failureRecorder{TB: t}
+	node := assenttest.Start(recorder, db.service, db.dataSource)
+	step := assent.Saga(db.service, "broken", func(context.Context, *sql.Tx, int) (int, error) { return 0, nil },
+		func(context.Context, *sql.Tx, assent.Call[int, int]) error { return errors.New("a typing error") })
+	ctx, cancel := context.WithCancel(background) // so that the caller does not wait for the compensation
+	checkError(t, db.service.Transaction(ctx, func(ctx context.Context, _ *sql.Tx) error {
+		must(step(ctx, 0))
+		cancel()
+		return nil
+	}), "canceled")
+	node.Skip(2*time.Minute, assenttest.AllowFailures)
+	for _, wait := range []func(){func() { node.WaitIdle() }, func() { node.Skip(365 * 24 * time.Hour) }} {
+		var group sync.WaitGroup
+		recorder.failure = nil
+		group.Go(wait)
+		group.Wait()
+		checkError(t, recorder.failure, "a typing error")
+	}
+}
+
+func TestPackagesTakeTurnsOnOneDatabase(t *testing.T) {
+	if os.Getenv("FIXTURE_WORKER") != "" {
+		service, node := startNode(t)
+		for range 5 {
+			checkSuccess(t, service.Transaction(background, func(ctx context.Context, tx *sql.Tx) error { return service.Send(ctx, tx, eventsURL, 1) }))
+			node.WaitIdle()
+		}
+		checkPayloads(t, node.Messages(), "1", "1", "1", "1", "1")
+		return
+	}
+	var workers sync.WaitGroup
+	for range 2 {
+		workers.Go(func() {
+			worker := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.count", "3")
+			worker.Env = append(os.Environ(), "FIXTURE_WORKER=1")
+			if output, err := worker.CombinedOutput(); err != nil {
+				t.Errorf("%v: %s", err, output)
+			}
+		})
+	}
+	workers.Wait()
 }

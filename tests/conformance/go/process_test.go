@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"assent"
+	"assent/assenttest"
 )
 
 func TestAMistakeStopsAProcessUntilItIsCorrected(t *testing.T) {
@@ -37,7 +38,7 @@ func TestAMistakeStopsAProcessUntilItIsCorrected(t *testing.T) {
 	for cause := range mistakes {
 		checkSuccess(t, errors.Join(process.Start(background, cause, cause), process.Signal(background, cause, paid, "card")))
 	}
-	node.Skip(time.Minute)
+	node.Skip(time.Minute, assenttest.AllowFailures)
 	for cause := range mistakes {
 		if state := must(process.Status(background, cause, 0)); state.Status != "ACTIVE" || !strings.Contains(state.Error, cause) {
 			t.Error(cause, state)
