@@ -17,6 +17,10 @@ from processes import until  # noqa: E402
 # With these features Chromium starts a process for each page that is opened, and others for its own toolbar.
 EXTRA_RENDERERS = ("SpareRendererForSitePerProcess", "BackForwardCache", "ProactivelySwapBrowsingInstance", "InitialWebUI",
                    "PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIReloadButton")
+FIND_CANDIDATES = r"""
+    const squeeze = text => (text ?? "").replace(/\s/g, "").toLowerCase(), part = squeeze(arguments[1]);
+    return [...document.querySelectorAll(arguments[0])]
+        .filter(e => squeeze(e.textContent).includes(part) || squeeze(e.innerText).includes(part));"""
 
 
 def require_browser() -> None:
@@ -112,13 +116,16 @@ class World:
         except TimeoutError as error:
             raise AssertionError(f"{error}; the page says:\n{self.browser.find_element(By.TAG_NAME, 'body').text}") from None
 
+    def find_showing(self, css: str, part: str) -> Any:
+        """The first element that shows this text.  Selenium's `text` is slow, so it is read only where it may match."""
+        return next(e for e in self.browser.execute_script(FIND_CANDIDATES, css, part) if part in e.text)
+
     def text(self, css: str, part: str) -> Any:
-        return self.until(f"'{part}' in {css}", lambda: next(
-            e for e in self.browser.find_elements(By.CSS_SELECTOR, css) if part in e.text))
+        return self.until(f"'{part}' in {css}", lambda: self.find_showing(css, part))
 
     def click(self, css: str, part: str) -> None:
         def hit() -> bool:
-            next(e for e in self.browser.find_elements(By.CSS_SELECTOR, css) if part in e.text).click()
+            self.find_showing(css, part).click()
             return True
         self.until(f"something to click: '{part}' in {css}", hit)
 
