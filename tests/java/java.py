@@ -85,9 +85,13 @@ def compile_tests(cache, folder, boot=BOOT, project=HERE):
     with lock_folder(home):
         entries = build_class_path(home, folder, boot, project).split(":")
     jars = folder / "repository/assent"
-    jars.mkdir(parents=True)
+    jars.mkdir(parents=True, exist_ok=True)
+    copies = {entry: jars / Path(entry).name for entry in entries if "/repository/assent/" in entry}
     with lock_folder(cache):
-        return ":".join(shutil.copy(entry, jars) if "/repository/assent/" in entry else entry for entry in entries)
+        for entry, copy in copies.items():
+            if not copy.exists():
+                shutil.copy(entry, copy)
+    return ":".join(str(copies.get(entry, entry)) for entry in entries)
 
 
 def compile_for_script():
