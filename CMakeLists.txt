@@ -45,6 +45,7 @@ if(ASSENT_TESTS STREQUAL "AUTO" AND NOT CMOCKA_FOUND)
     message(STATUS "tests: not built, cmocka is missing (Debian: libcmocka-dev)")
 elseif(ASSENT_TESTS STREQUAL "AUTO" OR ASSENT_TESTS)
     enable_testing()
+    set(CMAKE_TEST_BUILD_DEPENDS ON) # the target test_prep/NAME builds what the command of a test names
     set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${CMAKE_SOURCE_DIR}/cmake/test_environment.cmake)
     add_subdirectory(tests)
 endif()

@@ -101,46 +101,61 @@ down: ## stop the local cluster and keep its data
 run_tests = tests/summary/run.sh build/$(1) --progress -j $(TEST_JOBS)
 summarize = tests/summary/summary.py $(1:%=build/%/results.xml)
 
-build-dev:
+configure-dev:
 	@deploy/setup.sh build guard test
-	$(call say,"building build/dev (address and undefined behaviour sanitizers)")
 	@$(call preset,dev)
-	@$(call progress,dev)
 
-build-thread:
-	$(call say,"building build/thread (thread sanitizer)")
-	@$(call preset,thread)
-	@$(call progress,thread) threads_tests
+# build_tests(SELECTION): the product, and the programs of the selected tests.  In CI, a test that does not compile fails
+# the pass but does not keep the others from running.
+define build_tests
+printf '\n== building build/dev (address and undefined behaviour sanitizers)\n'; \
+$(call progress,dev) -k 0 tested_programs; \
+$(call progress,dev) -k 0 $$(ctest --test-dir build/dev -N $(1) 2>/dev/null | sed -n 's|^ *Test *.[0-9]*: |test_prep/|p') || \
+  $(if $(CI),status=1,exit); \
+printf '\n== running the tests\n'
+endef
 
-check: build-dev ## run the unit and state machine tests (under two minutes once built)
-	$(call say,"running the unit tests")
-	@status=0; $(call run_tests,dev) -L '^unit$$' || status=1; $(call summarize,dev); exit $$status
+# run_pass(SELECTION)
+run_pass = @status=0; $(call build_tests,$(1)); $(call run_tests,dev) $(1) || status=1; $(call summarize,dev); exit $$status
 
-# run_with_threads(SELECTION): the tests of threads run beside the others, because alone they leave a core idle.
-define run_with_threads
-@$(MAKE) --no-print-directory build-thread
-$(call say,"running the tests")
-@status=0; $(call run_tests,thread) -j $(JOBS) -L threads >build/thread/results.txt 2>&1 & \
+# run_pass_with_threads(SELECTION): the tests of threads run beside the others, because alone they leave a core idle.
+define run_pass_with_threads
+@status=0; $(call build_tests,$(1)); \
+  $(call run_tests,thread) -j $(JOBS) -L threads >build/thread/results.txt 2>&1 & \
   trap 'kill $$!' INT; $(call run_tests,dev) $(1) || status=1; \
   wait $$! || status=1; \
   printf '\n== the tests of threads with the thread sanitizer\n'; cat build/thread/results.txt; \
   $(call summarize,dev thread); exit $$status
 endef
 
-# INTEGRATION=1 adds the second pass to the same call of ctest, so that no core waits for the last test of the first.
-test: build-dev ## run the tests that need only a compiler, Python and database servers, with ASan and UBSan, and the threaded ones with TSan
-	@$(if $(INTEGRATION),deploy/setup.sh integration)
-	$(call run_with_threads,-LE '^($(if $(INTEGRATION),,integration|)slow)$$')
+build-thread: configure-dev
+	$(call say,"building build/thread (thread sanitizer)")
+	@$(call preset,thread)
+	@$(call progress,thread) -k 0 threads_tests $(if $(CI),|| true) # in CI, a missing program fails its test
 
-test-integration: build-dev ## run the other tests: the Java and Python libraries, MySQL, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases
+build-plain: configure-dev
 	@deploy/setup.sh integration
-	$(call say,"running the integration tests")
-	@status=0; $(call run_tests,dev) -L '^integration$$' -LE '^slow$$' || status=1; $(call summarize,dev); exit $$status
+	$(call say,"building build/plain (the server for the tests of the libraries)")
+	@$(call preset,plain)
+	@$(call progress,plain) assentd assentctl assent-demo assent-example-transfer
 
-test-slow: build-dev
-	@deploy/setup.sh integration
-	$(call say,"running the tests of the tools")
-	@status=0; $(call run_tests,dev) -L '^slow$$' || status=1; $(call summarize,dev); exit $$status
+check: configure-dev ## run the unit and state machine tests (under two minutes once built)
+	$(call run_pass,-L '^unit$$')
+
+test: configure-dev ## run the unit tests, the fuzzers' corpora, the manual's checks, short simulations and a few real clusters (under five minutes once built)
+	$(call run_pass,-L '^quick$$')
+
+test-integration: build-plain build-thread ## run the other tests: clusters under faults, each database, threads, the libraries, brokers, the console and earlier releases
+	$(call run_pass_with_threads,-LE '^(quick|slow)$$')
+
+# The part of `make test-integration` that needs only a compiler, Python and database servers.
+test-server: build-thread
+	$(call run_pass_with_threads,-LE '^(quick|integration|slow)$$')
+
+test-slow: build-plain
+	@deploy/setup.sh slow
+	@$(call progress,dev)
+	$(call run_pass,-L '^slow$$')
 
 # The scripts of these targets need the Python packages of the tests.
 WITH_PYTHON := test-brokers figures bench/outbox bench/broker-sagas broker-sagas faults/outbox

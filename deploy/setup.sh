@@ -4,7 +4,7 @@
 # and stops if apt would remove a package or upgrade an installed server.  It installs nothing while
 # the compiler, CMake or, for the tests, Python is missing or too old.
 #
-# usage: setup.sh [GROUP...]    build guard databases test integration package dist roots check; default: all
+# usage: setup.sh [GROUP...]    build guard databases test integration slow package dist roots check; default: all
 # ASSENT_SETUP=no in the environment makes it do nothing.
 set -eu
 

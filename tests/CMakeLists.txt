@@ -5,13 +5,24 @@ endif()
 # The one Python of the tests.  The fixture `python` creates it, with the packages of python/requirements.txt.
 set(PYTHON3 ${CMAKE_BINARY_DIR}/python/venv/bin/python)
 
+# The tests of the libraries, of the console and of other projects' clients need no server with sanitizers, since the
+# server's own tests have one.  The preset `dev` gives them the programs of the preset `plain`.
+set(ASSENT_PLAIN_BUILD "" CACHE PATH "A build without sanitizers, for the tests of the libraries (default: this build)")
+if(ASSENT_PLAIN_BUILD)
+    set(PLAIN_BUILD ${ASSENT_PLAIN_BUILD})
+    file(MAKE_DIRECTORY ${PLAIN_BUILD} ${CMAKE_BINARY_DIR}/python)
+    file(CREATE_LINK ${CMAKE_BINARY_DIR}/python ${PLAIN_BUILD}/python SYMBOLIC)
+else()
+    set(PLAIN_BUILD ${CMAKE_BINARY_DIR})
+endif()
+
 add_custom_target(threads_tests) # what `make test-thread` builds
 
 add_library(server_shortcuts OBJECT lib/server_shortcuts.c)
 target_link_libraries(server_shortcuts PRIVATE assent_headers)
 
 # assent_test(NAME file.c... LIBS target... [TIMEOUT seconds] [LABEL name]): one cmocka program, one ctest entry.
-# The default label, unit, puts it in `make check`: it takes a few seconds and starts no server.
+# The default label, unit, puts it in `make check` and `make test`: it takes a few seconds and starts no server.
 function(assent_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT;LABEL" "LIBS")
     add_executable(${name} ${arg_UNPARSED_ARGUMENTS})
@@ -103,20 +114,4 @@ add_subdirectory(${CMAKE_SOURCE_DIR}/spec spec)
 add_subdirectory(layers)
 add_subdirectory(lint)
 add_subdirectory(summary)
-
-# Every test that is not a C program of its own name waits for the Python environment.
-function(assent_require_python folder)
-    get_directory_property(names DIRECTORY ${folder} TESTS)
-    foreach(name ${names})
-        if(NOT TARGET ${name} AND NOT name STREQUAL "python_environment")
-            set_property(TEST ${name} DIRECTORY ${folder} APPEND PROPERTY FIXTURES_REQUIRED python)
-        endif()
-    endforeach()
-    get_directory_property(children DIRECTORY ${folder} SUBDIRECTORIES)
-    foreach(child ${children})
-        assent_require_python(${child})
-    endforeach()
-endfunction()
-assent_require_python(${CMAKE_CURRENT_SOURCE_DIR})
-# It runs alone.  Otherwise small tests would take all jobs meanwhile, and those that take two would start last.
-set_property(TEST python_environment DIRECTORY python PROPERTY RUN_SERIAL ON)
+include(passes.cmake)

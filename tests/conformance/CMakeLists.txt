@@ -1,20 +1,21 @@
 # The conformance suite, and the tests of the libraries that have no folder of their own.  `make conformance` runs all of it.
-set(run ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/run.py ${CMAKE_BINARY_DIR} go java python typescript)
+set(run ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/run.py ${PLAIN_BUILD} go java python typescript)
 add_test(NAME conformance_postgresql COMMAND ${run} --share 1 4 --tls)
 add_test(NAME conformance_mariadb COMMAND ${run} --share 3 4 --database mariadb)
 add_test(NAME conformance_stacks COMMAND ${run} --stack first)
-add_test(NAME go_typescript_libraries COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/libraries.py ${CMAKE_BINARY_DIR})
+add_test(NAME conformance_faults COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/faults.py ${PLAIN_BUILD}
+    go java python typescript --share 1 4 --database postgresql)
+add_test(NAME go_typescript_libraries COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/libraries.py ${PLAIN_BUILD})
 add_test(NAME go_typescript_install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_from_git.sh)
 set_tests_properties(go_typescript_install PROPERTIES TIMEOUT 600 LABELS integration)
 foreach(language go typescript)
     add_test(NAME ${language}_tutorial COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/tutorial.py ${CMAKE_SOURCE_DIR}
-        ${CMAKE_BINARY_DIR} docs/tutorial/steps-${language}.md)
+        ${PLAIN_BUILD} docs/tutorial/steps-${language}.md)
 endforeach()
-# One at a time, because they share the folders into which the libraries are built.
-set_tests_properties(conformance_postgresql conformance_mariadb conformance_stacks go_typescript_libraries go_tutorial
-    typescript_tutorial PROPERTIES TIMEOUT 1200 COST 60 LABELS integration SKIP_RETURN_CODE 77 RESOURCE_LOCK conformance)
-set_property(TEST conformance_postgresql conformance_mariadb APPEND PROPERTY FIXTURES_REQUIRED java)
+set_tests_properties(conformance_postgresql conformance_mariadb conformance_stacks conformance_faults go_typescript_libraries
+    go_tutorial typescript_tutorial PROPERTIES TIMEOUT 1200 COST 200 LABELS integration SKIP_RETURN_CODE 77)
+set_property(TEST conformance_postgresql conformance_mariadb conformance_faults APPEND PROPERTY FIXTURES_REQUIRED java)
 
-add_test(NAME python_released COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/python/released.py ${CMAKE_BINARY_DIR})
+add_test(NAME python_released COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/python/released.py ${PLAIN_BUILD})
 set_tests_properties(python_released PROPERTIES TIMEOUT 600 COST 30 LABELS "python;integration" SKIP_RETURN_CODE 77
     FIXTURES_REQUIRED python)

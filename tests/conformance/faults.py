@@ -269,7 +269,10 @@ def main():
     parser.add_argument("languages", nargs="+", choices=LANGUAGES, help="at least three")
     parser.add_argument("--database", choices=SERVERS, help="default: both")
     parser.add_argument("--only", default="", metavar="PATTERN", help="a regular expression for 'LANGUAGE: FAULT'")
+    parser.add_argument("--share", nargs=2, type=int, default=[1, 1], metavar=("NUMBER", "COUNT"),
+                        help="of the faults that hit one service, run only one of COUNT shares, which take the services in turns")
     arguments = parser.parse_args()
+    number, count = arguments.share
     if len(set(arguments.languages)) < 3:
         parser.error("an order needs services in three languages")
     commands, failures = build_services(arguments.build, arguments.languages)
@@ -279,7 +282,8 @@ def main():
             world = World(cluster, server, commands)
             if "python" in commands and has_postgresql(world.services[0]):
                 world.services.append(SqliteCaller(world, "sqlite", commands["python"]))
-            runs = [(fault, [service]) for fault in OF_EACH for service in world.services]
+            runs = [(fault, [service]) for row, fault in enumerate(OF_EACH) for column, service in enumerate(world.services)
+                    if (row + column) % count == number - 1]
             runs += [(fault, world.services) for fault in OF_ALL]
             failures += run_suite(world, [(fault, services) for fault, services in runs
                                           if re.search(arguments.only, f"{services[0].label}: {fault.__name__}")])

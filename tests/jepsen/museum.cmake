@@ -10,4 +10,4 @@ add_test(NAME museum_not_in_products COMMAND ${CMAKE_CURRENT_LIST_DIR}/not_plant
 add_test(NAME jepsen_museum COMMAND ${CMAKE_SOURCE_DIR}/jepsen/museum.sh ${CMAKE_BINARY_DIR}
     ${CMAKE_BINARY_DIR}/jepsen-runs quick)
 set_tests_properties(museum_not_in_products PROPERTIES LABELS unit)
-set_tests_properties(jepsen_museum PROPERTIES LABELS jepsen TIMEOUT 300 PROCESSORS 2)
+set_tests_properties(jepsen_museum PROPERTIES LABELS "jepsen;slow" TIMEOUT 300 PROCESSORS 2)

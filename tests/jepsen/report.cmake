@@ -7,9 +7,7 @@ add_test(NAME jepsen_cross_check COMMAND ${CMAKE_CURRENT_LIST_DIR}/cross_check.s
     $<TARGET_FILE:test_jepsen_engines> $<TARGET_FILE:hist2> ${CMAKE_SOURCE_DIR}/jepsen/tools/cross_check.py ${histories}
     ${PYTHON3})
 add_test(NAME jepsen_least_runs COMMAND ${CMAKE_CURRENT_LIST_DIR}/runs.sh $<TARGET_FILE:assent-jepsen>)
-set_tests_properties(jepsen_samples jepsen_least_runs jepsen_pages jepsen_cross_check PROPERTIES LABELS jepsen TIMEOUT 600
-    SKIP_RETURN_CODE 77)
-set_property(TEST jepsen_pages jepsen_cross_check APPEND PROPERTY LABELS integration) # gnuplot, z3
+set_tests_properties(jepsen_samples jepsen_least_runs jepsen_pages jepsen_cross_check PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
 # Two short runs.
 add_test(NAME jepsen_fresh_run COMMAND ${CMAKE_CURRENT_LIST_DIR}/fresh.sh $<TARGET_FILE:assent-jepsen> $<TARGET_FILE:assentd>)
-set_tests_properties(jepsen_fresh_run PROPERTIES LABELS "jepsen;slow" TIMEOUT 240 COST 250 PROCESSORS 2)
+set_tests_properties(jepsen_fresh_run PROPERTIES TIMEOUT 240 COST 250 PROCESSORS 2)

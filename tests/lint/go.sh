@@ -4,6 +4,7 @@
 # usage: go.sh FOLDER...
 set -uo pipefail
 version=v0.8.2 # each release of staticcheck supports only a few of Go
+export GOGC=400 # these tools otherwise spend a large share of their time on collecting garbage
 status=0
 for folder; do
     tags=-tags=$(sed -n 's|^//go:build ||p' "$folder"/*.go | paste -sd,) # the stacks of the conformance service

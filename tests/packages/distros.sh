@@ -4,7 +4,7 @@
 # usage: distros.sh WORK_DIR       as root; the environment selects what runs:
 #   DISTROS   Debian releases (bookworm trixie)
 #   ACCOUNTS  root, and user, who has sudo (root user)
-#   STEPS     any of up, transfer and test (up transfer test); transfer needs up before it
+#   STEPS     any of up, transfer and test (up transfer test); transfer needs up before it; test is `make test test-server`
 #   RUN       a shell command to run after the steps
 #   KEEP      1: continue in the roots of the last run, with their packages and builds
 #   PORT      passed to `make up`; the roots share this machine's network

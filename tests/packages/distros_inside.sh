@@ -34,7 +34,7 @@ for step in $STEPS; do
         make down
         deploy/setup.sh build guard test integration
         check_no_services
-        make test
+        make test test-server
         ;;
     *) echo "unknown step '$step': up, transfer or test" >&2 && exit 1 ;;
     esac

@@ -70,7 +70,7 @@ add_test(NAME sim_museum COMMAND assent-museum --half 1)
 add_test(NAME sim_museum_more COMMAND assent-museum --half 2)
 set_tests_properties(sim_seeds sim_refusals sim_repeats sim_burns_in_a_change PROPERTIES TIMEOUT 300 LABELS sim)
 # Any change of the nodes' messages moves the seed that shows a bug, so the time must cover all permitted seeds.
-set_tests_properties(sim_museum sim_museum_more PROPERTIES TIMEOUT 1200 LABELS sim)
+set_tests_properties(sim_museum sim_museum_more PROPERTIES TIMEOUT 1200 LABELS "sim;slow")
 
 # The generator reaches what it must: marks that are due within so many seeds (marks.c).
 add_test(NAME sim_marks COMMAND assent-sim --seeds 100 --marks)

@@ -1,4 +1,4 @@
-# The summary at the end of `make test`, which names everything that was skipped.
+# The summary at the end of each pass, which names everything that was skipped.
 add_executable(skipping_cases skipping_cases.c)
 target_include_directories(skipping_cases PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib)
 target_link_libraries(skipping_cases PRIVATE PkgConfig::CMOCKA)

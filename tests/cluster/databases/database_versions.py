@@ -1,4 +1,4 @@
-"""Upgrades and failovers with servers that the other tests do not need.  It is not a part of `make test`.
+"""Upgrades and failovers with servers that the other tests do not need.  CI does not run it.
 
     python3 database_versions.py BUILD [--postgresql FOLDER] [--mysqld PROGRAM]...
 
