@@ -94,8 +94,8 @@ add_library(assent_statemachine STATIC
     transactions/saga/acknowledge.c
     transactions/branch.c
     transactions/branch_plan.c
-    transactions/message/broker.c
-    transactions/message/content.c
+    transactions/delivery/broker.c
+    transactions/delivery/content.c
     transactions/saga/contradiction.c
     transactions/message/delay.c
     transactions/message/discards.c
@@ -104,7 +104,7 @@ add_library(assent_statemachine STATIC
     transactions/database.c
     transactions/business/database_use.c
     transactions/decision.c
-    transactions/delegate.c
+    transactions/caller/delegate.c
     transactions/doubt.c
     transactions/unverified.c
     transactions/fate.c
@@ -112,20 +112,20 @@ add_library(assent_statemachine STATIC
     transactions/story.c
     transactions/operator/action_query.c
     transactions/operator/cause.c
-    transactions/operator/fingerprint.c
+    transactions/fingerprint.c
     transactions/operator/preview.c
     transactions/operator/import.c
     transactions/message/message.c
     transactions/message/ordering.c
     transactions/message/outbox.c
-    transactions/message/outbox_start.c
-    transactions/message/outbox_table.c
+    transactions/delivery/outbox_start.c
+    transactions/delivery/outbox_table.c
     transactions/operator/namespaces.c
     transactions/nest.c
     transactions/operator/nest_query.c
     transactions/operator/operate.c
     transactions/operator/operate_many.c
-    transactions/phase_two.c
+    transactions/two_phase/phase_two.c
     transactions/result.c
     transactions/retention.c
     transactions/retry.c
@@ -137,9 +137,9 @@ add_library(assent_statemachine STATIC
     transactions/shrink.c
     transactions/statistics.c
     transactions/on_demand.c
-    transactions/step.c
+    transactions/caller/step.c
     transactions/suspend.c
-    transactions/message/topic.c
+    transactions/delivery/topic.c
     transactions/process/advance.c
     transactions/process/dates.c
     transactions/process/move.c
@@ -148,7 +148,7 @@ add_library(assent_statemachine STATIC
     transactions/process/signal.c
     transactions/process/start.c
     transactions/process/view.c
-    transactions/two_phase.c
+    transactions/two_phase/two_phase.c
     transactions/txn.c
     transactions/txn_begin.c
     transactions/txn_head.c
@@ -160,7 +160,7 @@ add_library(assent_statemachine STATIC
     transactions/txn_query.c
     transactions/whole.c
     transactions/work.c
-    transactions/workflow.c)
+    transactions/workflow/workflow.c)
 target_link_libraries(assent_statemachine PUBLIC assent_codec assent_chain
                       PRIVATE assent_image PkgConfig::LMDB PkgConfig::ROCKSDB PkgConfig::LIBXXHASH PkgConfig::LIBZSTD
                               PkgConfig::NETTLE assent_rocks_writer)

@@ -5,7 +5,7 @@
 #include "statemachine/resources/resource.h"
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/delivery/broker.h"
 #include "statemachine/transactions/message/outbox.h"
 
 #define USER_BYTES_MAX 200

@@ -4,7 +4,7 @@
 #include "statemachine/shared/archive_queue.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/delivery/broker.h"
 #include "statemachine/transactions/message/outbox.h"
 
 int resource_remove(struct apply *a)

@@ -5,7 +5,7 @@
 #include "common/codec/commands/all.h"
 #include "statemachine/repeat.h"
 #include "statemachine/shared/sm_private.h"
-#include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/delivery/topic.h"
 
 /* Writing a small branch takes about as long as copying so many bytes. */
 #define BRANCH_WEIGHT_BYTES 1024

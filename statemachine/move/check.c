@@ -8,7 +8,7 @@
 #include "statemachine/move/page.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/business/business.h"
-#include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/delivery/topic.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/process/move.h"
 

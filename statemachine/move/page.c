@@ -9,7 +9,7 @@
 #include "statemachine/clocks/object.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/delivery/topic.h"
 #include "statemachine/transactions/process/move.h"
 
 #define CHECKSUM_BYTES sizeof(uint64_t)

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "statemachine/resources/resource.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
 
 #define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */

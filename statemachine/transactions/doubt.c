@@ -1,7 +1,7 @@
 /* Puts transactions in doubt after a restore, and settles them. */
 #include "statemachine/transactions/doubt.h"
 
-#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/nest.h"

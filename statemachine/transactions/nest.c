@@ -10,13 +10,13 @@
 #include "common/planted.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/saga/saga.h"
-#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/two_phase/phase_two.h"
+#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/unverified.h"
 
 /* ---- the row of a child: one byte.  Numbers are stored and never reused. */

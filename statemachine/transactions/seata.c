@@ -1,8 +1,8 @@
 /* Transactions of Seata's clients: what their rules add, and what their states are called. */
 #include "statemachine/transactions/seata.h"
 
-#include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/result.h"
+#include "statemachine/transactions/two_phase/phase_two.h"
 
 const struct retry_policy seata_retry = {.base_ms = 1000, .cap_ms = 1000, .factor = 100};
 

@@ -16,20 +16,20 @@
  *
  * A decision keeps its token: participants see the same one before and after.  What was not
  * decided gets a new one, larger than that of any call made before, and so does an asynchronous step. */
-#include "statemachine/transactions/suspend.h"
 #include "common/mark.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"
-#include "statemachine/transactions/delegate.h"
 #include "statemachine/transactions/history.h"
 #include "statemachine/transactions/message/delay.h"
 #include "statemachine/transactions/message/ordering.h"
-#include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/saga/saga.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 

@@ -15,7 +15,7 @@
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/sender_key.h"
 #include "statemachine/transactions/shrink.h"
-#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/txn_incarnation.h"
 

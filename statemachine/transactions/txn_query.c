@@ -3,8 +3,8 @@
 #include "statemachine/shared/archive_lookup.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/delivery/content.h"
 #include "statemachine/transactions/history.h"
-#include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/result.h"
@@ -12,7 +12,7 @@
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
-#include "statemachine/transactions/workflow.h"
+#include "statemachine/transactions/workflow/workflow.h"
 
 /* A transaction's answer holds this much of its branches; 10,000 branches with payloads would
  * not fit a frame. */

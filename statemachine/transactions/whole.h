@@ -12,7 +12,7 @@ struct txn_callback {
     struct assent_bytes parent, parent_branch; /* the global transaction that a prepared message waits for */
     struct assent_bytes row_resource;          /* the database that has the message's row, if it has a key */
     struct assent_bytes signing_key;           /* of a delegation, whose `name` is the branch of the row */
-    struct assent_bytes row_id;                /* the outbox row that started it: message/outbox_start.h */
+    struct assent_bytes row_id;                /* the outbox row that started it: delivery/outbox_start.h */
 };
 
 void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const struct txn_callback *callback);

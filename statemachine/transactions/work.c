@@ -13,7 +13,7 @@
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
-#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 

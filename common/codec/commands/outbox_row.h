@@ -1,5 +1,5 @@
 /* The fields of a command by which an outbox row starts a transaction, such as those from
- * SAGA_SUBMIT_OF_ROW on.  statemachine/transactions/message/outbox_start.h has their rules. */
+ * SAGA_SUBMIT_OF_ROW on.  statemachine/transactions/delivery/outbox_start.h has their rules. */
 #ifndef COMMON_CODEC_COMMANDS_OUTBOX_ROW_H
 #define COMMON_CODEC_COMMANDS_OUTBOX_ROW_H
 

@@ -144,7 +144,7 @@ enum {
     TXN_STEP_TRACEPARENT,
     TXN_STEP_TRACESTATE,
     TXN_STEP_APPLICATION,
-    /* The caller's query (statemachine/transactions/delegate.h): all four, or none. */
+    /* The caller's query (statemachine/transactions/caller/delegate.h): all four, or none. */
     TXN_STEP_CALLER_BRANCH,
     TXN_STEP_QUERY_URL,
     TXN_STEP_QUERY_SIGNING_KEY,
@@ -452,7 +452,7 @@ enum {
 #define SAGA_STEP_ACKNOWLEDGE_MS 13 /* asynchronous: how long a 202 waits for the acknowledgement */
 #define SAGA_STEP_KEEP_RESULT    14
 #define SAGA_STEP_USE_RESULTS    15
-/* The tombstone is for a message's step only (statemachine/transactions/message/content.h). */
+/* The tombstone is for a message's step only (statemachine/transactions/delivery/content.h). */
 enum { SAGA_STEP_PAYLOAD_BASE64 = 16, SAGA_STEP_KEY_BASE64, SAGA_STEP_TOMBSTONE };
 #define MESSAGE_KEY_BASE64_BYTES_MAX 2048
 #define MESSAGE_KEY_BYTES_MAX        1024 /* a key of this size fits that field even if it is encrypted */

@@ -1,7 +1,7 @@
 /* The queues of ordering keys, and the query that lists them. */
 #include "statemachine/transactions/message/ordering.h"
 
-#include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
 

@@ -1,9 +1,9 @@
 /* The queries that say which actions a transaction allows, and what each would do. */
 #include "common/codec/values.h"
-#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/fingerprint.h"
 #include "statemachine/transactions/operator/cause.h"
-#include "statemachine/transactions/operator/fingerprint.h"
 #include "statemachine/transactions/operator/preview.h"
 #include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/suspend.h"

@@ -6,7 +6,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/store/draft.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"

@@ -5,10 +5,10 @@
 
 #include "common/codec/values.h"
 #include "statemachine/shared/sm_private.h"
-#include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define ROWS_PER_TXN     (2u * ASSENT_BRANCHES_MAX)

@@ -8,7 +8,7 @@
 
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/timer.h"
-#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/history.h"
 #include "statemachine/transactions/process/rows.h"
 #include "statemachine/transactions/txn_incarnation.h"

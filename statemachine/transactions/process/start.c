@@ -1,8 +1,8 @@
 /* Starts and cancels processes. */
 #include "statemachine/shared/audit.h"
-#include "statemachine/transactions/message/outbox_start.h"
+#include "statemachine/transactions/caller/step.h"
+#include "statemachine/transactions/delivery/outbox_start.h"
 #include "statemachine/transactions/process/rows.h"
-#include "statemachine/transactions/step.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/whole.h"
 

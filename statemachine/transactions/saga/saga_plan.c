@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "statemachine/shared/usage.h"
-#include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/delivery/broker.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/txn_begin.h"

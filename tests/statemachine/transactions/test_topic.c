@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/delivery/topic.h"
 #include "txn_case.h"
 
 #define SUBSCRIBE(topic, url) "{'topic':'" topic "','url':'http://" url "','remark':'r'}"

@@ -1,5 +1,5 @@
 /* Ties a transaction to the outbox row that has started it, and reads the marks of such rows. */
-#include "statemachine/transactions/message/outbox_start.h"
+#include "statemachine/transactions/delivery/outbox_start.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Hashes how far a transaction, its branches and its descendants have come. */
-#include "statemachine/transactions/operator/fingerprint.h"
+#include "statemachine/transactions/fingerprint.h"
 
 #include <inttypes.h>
 #include <stdio.h>

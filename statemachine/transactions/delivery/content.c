@@ -1,5 +1,5 @@
 /* Binary values, binary keys and tombstones in the steps of messages. */
-#include "statemachine/transactions/message/content.h"
+#include "statemachine/transactions/delivery/content.h"
 
 static bool has_field(const struct codec_node *step, uint32_t position)
 {

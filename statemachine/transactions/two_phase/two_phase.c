@@ -28,7 +28,7 @@
 #include "common/planted.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/history.h"
-#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/work.h"
 
 void try_progress(const struct txn *t, const struct branch_plan *plan, uint32_t ordinal,

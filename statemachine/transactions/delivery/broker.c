@@ -1,5 +1,5 @@
 /* Checks the URLs of brokers, and finds what still names a broker. */
-#include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/delivery/broker.h"
 
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
 /* Registers a declared step at its owner. */
-#include "statemachine/transactions/step.h"
+#include "statemachine/transactions/caller/step.h"
 
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/txn_incarnation.h"

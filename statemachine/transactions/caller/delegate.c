@@ -1,14 +1,14 @@
 /* Hands the decision to the caller's database, and takes its result. */
-#include "statemachine/transactions/delegate.h"
+#include "statemachine/transactions/caller/delegate.h"
 
 #include <stdio.h>
 
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/process/process.h"
-#include "statemachine/transactions/step.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_incarnation.h"
 

@@ -1,6 +1,6 @@
 /* Topics: subscribe, unsubscribe, remove, ask.  What they are is in topic.h; message.c
  * expands them. */
-#include "statemachine/transactions/message/topic.h"
+#include "statemachine/transactions/delivery/topic.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/delivery/broker.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 /* A page ends when it has this much, so that it fits a frame with the largest topic on top. */

@@ -18,7 +18,7 @@
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/whole.h"
-#include "statemachine/transactions/workflow.h"
+#include "statemachine/transactions/workflow/workflow.h"
 
 /* Silence after which the callback is made, unless the transaction's retryBaseMs is longer:
  * also while calls are answered, since a run takes its time. */

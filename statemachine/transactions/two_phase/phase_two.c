@@ -14,12 +14,12 @@
  * A branch with nothing to call counts as done from the decision on.  A decision writes work
  * and no branch rows: until its first report a branch's progress follows from the head
  * (branch_progress_load()), save those whose turn came later. */
-#include "statemachine/transactions/phase_two.h"
 #include "common/mark.h"
+#include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/seata.h"
-#include "statemachine/transactions/step.h"
+#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/work.h"
 
 enum sm_op phase_two_op(const struct txn *t)
