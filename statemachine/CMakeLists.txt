@@ -47,7 +47,9 @@ add_library(assent_statemachine STATIC
     clocks/tso.c
     clocks/vector.c
     clocks/version.c
-    dispatch/expansion.c dispatch/repeat.c
+    dispatch/expansion.c
+    dispatch/kinds.c
+    dispatch/repeat.c
     dispatch/statemachine.c
     dispatch/summary.c
     freeze/freeze.c
@@ -91,44 +93,65 @@ add_library(assent_statemachine STATIC
     store/store_open.c
     store/totals.c
     store/values.c
-    transactions/saga/acknowledge.c
+    transactions/accepted.c
     transactions/branch.c
     transactions/branch_plan.c
-    transactions/delivery/broker.c
-    transactions/delivery/content.c
-    transactions/saga/contradiction.c
-    transactions/message/delay.c
-    transactions/message/discards.c
     transactions/business/business.c
     transactions/business/business_query.c
-    transactions/database.c
     transactions/business/database_use.c
-    transactions/decision.c
+    transactions/call/kind.c
     transactions/caller/delegate.c
+    transactions/caller/kind.c
+    transactions/caller/step.c
+    transactions/database.c
+    transactions/decision.c
+    transactions/delivery/broker.c
+    transactions/delivery/content.c
+    transactions/delivery/discards.c
+    transactions/delivery/outbox_start.c
+    transactions/delivery/outbox_table.c
+    transactions/delivery/topic.c
     transactions/doubt.c
-    transactions/unverified.c
     transactions/fate.c
-    transactions/history.c
-    transactions/story.c
-    transactions/operator/action_query.c
-    transactions/operator/cause.c
     transactions/fingerprint.c
-    transactions/operator/preview.c
-    transactions/operator/import.c
+    transactions/history.c
+    transactions/kind.c
+    transactions/kind_defaults.c
+    transactions/message/delay.c
+    transactions/message/kind.c
     transactions/message/message.c
     transactions/message/ordering.c
     transactions/message/outbox.c
-    transactions/delivery/outbox_start.c
-    transactions/delivery/outbox_table.c
-    transactions/operator/namespaces.c
     transactions/nest.c
+    transactions/on_demand.c
+    transactions/operator/action_query.c
+    transactions/operator/cause.c
+    transactions/operator/import.c
+    transactions/operator/namespaces.c
     transactions/operator/nest_query.c
     transactions/operator/operate.c
     transactions/operator/operate_many.c
-    transactions/two_phase/phase_two.c
+    transactions/operator/preview.c
+    transactions/operator/txn_list.c
+    transactions/operator/wait_filter.c
+    transactions/operator/waits.c
+    transactions/process/advance.c
+    transactions/process/dates.c
+    transactions/process/kind.c
+    transactions/process/move.c
+    transactions/process/proceed.c
+    transactions/process/rows.c
+    transactions/process/signal.c
+    transactions/process/start.c
+    transactions/process/view.c
+    transactions/report.c
+    transactions/resting.c
     transactions/result.c
     transactions/retention.c
     transactions/retry.c
+    transactions/saga/acknowledge.c
+    transactions/saga/contradiction.c
+    transactions/saga/kind.c
     transactions/saga/saga.c
     transactions/saga/saga_plan.c
     transactions/saga/wait_step.c
@@ -136,30 +159,24 @@ add_library(assent_statemachine STATIC
     transactions/sender_key.c
     transactions/shrink.c
     transactions/statistics.c
-    transactions/on_demand.c
-    transactions/caller/step.c
+    transactions/story.c
     transactions/suspend.c
-    transactions/delivery/topic.c
-    transactions/process/advance.c
-    transactions/process/dates.c
-    transactions/process/move.c
-    transactions/process/proceed.c
-    transactions/process/rows.c
-    transactions/process/signal.c
-    transactions/process/start.c
-    transactions/process/view.c
+    transactions/two_phase/begin.c
+    transactions/two_phase/finish.c
+    transactions/two_phase/kind.c
+    transactions/two_phase/phase_two.c
+    transactions/two_phase/restores.c
     transactions/two_phase/two_phase.c
     transactions/txn.c
     transactions/txn_begin.c
     transactions/txn_head.c
     transactions/txn_incarnation.c
     transactions/txn_index.c
-    transactions/operator/txn_list.c
-    transactions/operator/wait_filter.c
-    transactions/operator/waits.c
     transactions/txn_query.c
+    transactions/unverified.c
     transactions/whole.c
     transactions/work.c
+    transactions/workflow/kind.c
     transactions/workflow/workflow.c)
 target_link_libraries(assent_statemachine PUBLIC assent_codec assent_chain
                       PRIVATE assent_image PkgConfig::LMDB PkgConfig::ROCKSDB PkgConfig::LIBXXHASH PkgConfig::LIBZSTD

@@ -6,6 +6,7 @@
 #include "statemachine/shared/development_mark.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn_index.h"
 
 bool sm_is_development(struct sm *sm)
@@ -31,7 +32,7 @@ int64_t sm_find_deadline_us(struct sm *sm)
 
 static bool awaits_conclusion(void *, struct store_txn *, struct assent_bytes, const struct txn *t)
 {
-    return t->status == TXN_ACTIVE && t->two_phase.delegated;
+    return t->status == TXN_ACTIVE && txn_awaits_caller(t);
 }
 
 bool sm_awaits_conclusion(struct sm *sm)

@@ -11,7 +11,7 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/shared/usage.h"
-#include "statemachine/transactions/process/process.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn.h"
 #include "statemachine/transactions/unverified.h"
 
@@ -122,7 +122,7 @@ int test_wipe(struct apply *a)
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)
         if (!is_reset || tables[i] != STORE_TOPICS) /* an application subscribes once, at its start */
             table_empty(a->txn, tables[i]);
-    process_plan_dates(a);
+    txn_plan_dates(a);
     if (is_reset)
         reset_development(a);
     codec_map(a->out, 1);

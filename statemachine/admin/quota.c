@@ -17,7 +17,7 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/on_demand.h"
-#include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define QUOTA_PREFIX "quota/"
@@ -89,7 +89,7 @@ static uint64_t count_open_transactions(struct store_txn *store, struct assent_b
     uint64_t n = 0;
     for (enum txn_mode mode = 1; mode < TXN_MODE_NR; mode++)
         n += count_open_of_mode(store, ns, mode);
-    return n - process_count_resting(store, ns, TXN_MODE_TCC);
+    return n - txn_count_resting(store, ns, TXN_MODE_TCC);
 }
 
 /* An open saga may wait for the message of an outbox row, so only other messages can keep that out. */

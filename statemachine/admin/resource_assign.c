@@ -6,7 +6,7 @@
 #include "statemachine/resources/resource.h"
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/audit.h"
-#include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
 
 static void audit_assignment(struct apply *a, struct assent_bytes name, const struct owner *owner)
 {

@@ -6,7 +6,7 @@
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/delivery/broker.h"
-#include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
 
 #define USER_BYTES_MAX 200
 

@@ -12,6 +12,7 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define ROWS_PER_CALL 64
@@ -60,7 +61,7 @@ static bool needs_check(const struct search *s)
     const struct txn *t = &s->t;
     const bool commits =
         t->status == TXN_COMMITTED || (!txn_ended(t->status) && txn_stands(t) == TXN_COMMITTING);
-    return commits && txn_two_phase(t->mode) && !t->shrunk && !has_ended_too_early(s) &&
+    return commits && txn_get_traits(t)->has_two_phases && !t->shrunk && !has_ended_too_early(s) &&
            !is_too_old(s, t->created_us) && !is_from_another_cluster(s);
 }
 

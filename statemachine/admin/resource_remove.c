@@ -5,7 +5,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/delivery/broker.h"
-#include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
 
 int resource_remove(struct apply *a)
 {

@@ -8,6 +8,7 @@
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/sm.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn.h"
 
 /* One report scans so many rows for the backfill, unless the backlog is that long already. */

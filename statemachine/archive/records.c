@@ -4,6 +4,7 @@
 #include "statemachine/shared/restores.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/kind.h"
 
 /* Entries of one batch at most, for those that have no row or a small one. */
 #define BATCH_ENTRIES_MAX 4000u
@@ -53,7 +54,7 @@ static void emit_txn(struct batch *b, const struct archive_entry *e, struct sm_r
         return;
     }
     for (uint32_t i = e->ordinal;
-         t.mode != TXN_MODE_WORKFLOW && i < t.branches && i < e->ordinal + ARCHIVE_ENTRY_BRANCHES; i++) {
+         i < txn_count_archived_branches(&t) && i < e->ordinal + ARCHIVE_ENTRY_BRANCHES; i++) {
         if (!branch_plan_load_head(b->a.txn, xid, i, &plan))
             continue; /* its removal had begun before the archive was enabled */
         record->ordinal = i;

@@ -3,6 +3,7 @@
 
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/shrink.h"
 
 /* Entries that one firing of the timer releases. */

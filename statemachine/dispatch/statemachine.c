@@ -3,8 +3,8 @@
  * Order within a command: its time is fixed, timers due by then fire, its session is asked, its function
  * runs, its reply is stored.  Nothing here depends on how commands are gathered into batches: replicas cut
  * them differently and must still agree on every byte. */
-#include "statemachine/statemachine.h"
 #include "statemachine/shared/archive_lookup.h"
+#include "statemachine/statemachine.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -28,8 +28,8 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/process/process.h"
 
 #define MAP_BYTES_DEFAULT (UINT64_C(1) << 40)
 
@@ -354,7 +354,7 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     sm->place.time_us = time_us;
     usage_begin(&sm->usage);
     if (a.level >= LEVEL_PROCESSES && wall_of(&sm->wall, time_us) != expected_wall_us)
-        process_plan_dates(&a);
+        txn_plan_dates(&a);
     if (!sm->marking && !restores)
         sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK, run_timer);
     a.detail[0] = '\0';

@@ -27,6 +27,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/kind.h"
 
 static const char token_key[] = "freeze_token";
 
@@ -604,7 +605,7 @@ static int active(struct apply *a, struct assent_bytes xid)
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
-    if (t.process.is_process)
+    if (txn_get_traits(&t)->has_calls)
         return refuse(a, ASSENT_INVALID, "a process holds no locks; take them in one of its calls");
     if (t.status != TXN_ACTIVE && t.status != TXN_RUNNING)
         return txn_decided(a, &t);

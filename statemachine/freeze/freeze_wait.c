@@ -18,6 +18,7 @@
 #include <stdlib.h>
 
 #include "statemachine/freeze/nested.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 
 #define SLOTS (2 * FREEZE_SEARCH_ROWS_MAX) /* a power of two */
@@ -158,7 +159,7 @@ static void reach_from(struct search *s, struct assent_bytes waiter, struct asse
 
 static bool keeps_locks_for_parent(struct search *s, struct assent_bytes xid, const struct txn *t)
 {
-    if (t->mode != TXN_MODE_SAGA)
+    if (!txn_get_traits(t)->commits_early)
         return true;
     if (s->level < LEVEL_LOCKS_FOR_XA || t->parent.size == 0 || !may_read(s))
         return false;
@@ -180,7 +181,8 @@ static void reach_relatives(struct search *s, struct assent_bytes xid)
             key_tail(&parent, up.parent);
             reach(s, key_bytes(&parent));
             /* A saga releases its own locks by itself, but leaves the decision to its ancestors. */
-            if (!is_exact || !txn_load(s->store, key_bytes(&parent), &up) || up.mode != TXN_MODE_SAGA)
+            if (!is_exact || !txn_load(s->store, key_bytes(&parent), &up) ||
+                !txn_get_traits(&up)->commits_early)
                 break;
         }
     }

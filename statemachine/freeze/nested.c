@@ -1,12 +1,13 @@
 /* Decides who may take a lock that a nested saga holds; see nested.h. */
 #include "statemachine/freeze/nested.h"
 
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 
 bool nested_is_saga(const struct apply *a, struct assent_bytes xid)
 {
     struct txn t;
-    return a->level >= LEVEL_RELEASE_0_6 && txn_load(a->txn, xid, &t) && t.mode == TXN_MODE_SAGA &&
+    return a->level >= LEVEL_RELEASE_0_6 && txn_load(a->txn, xid, &t) && txn_get_traits(&t)->commits_early &&
            t.parent.size > 0;
 }
 
@@ -22,7 +23,7 @@ enum holder_kind nested_classify_holder(struct store_txn *store, struct assent_b
                                         struct assent_bytes tree, struct store_key *holder_tree)
 {
     struct txn t;
-    if (!txn_load(store, holder, &t) || t.mode != TXN_MODE_SAGA || t.parent.size == 0)
+    if (!txn_load(store, holder, &t) || !txn_get_traits(&t)->commits_early || t.parent.size == 0)
         return HOLDER_PLAIN;
     *holder_tree = nest_find_top(store, holder, &t);
     if (!bytes_equal(key_bytes(holder_tree), tree))

@@ -9,8 +9,9 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/business/business.h"
 #include "statemachine/transactions/delivery/topic.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/resting.h"
 
 /* The largest row is a stored response. */
 #define ROW_BYTES_MAX (2 * (uint64_t)ASSENT_FRAME_BYTES_MAX)
@@ -58,25 +59,6 @@ static struct assent_bytes take_key_text(struct assent_bytes *key)
     return text;
 }
 
-/* Unlike those of a finished transaction, these fields will be acted on. */
-static void check_process_head(const struct txn *t)
-{
-    const bool is_process = t->process.is_process;
-    row_require(t->mode == (is_process ? TXN_MODE_WORKFLOW : TXN_MODE_TCC) &&
-                is_process != t->process.is_call);
-    row_require(!is_process || (t->branches == 0 && t->parent.size == 0 && t->children == 0 &&
-                                t->pending == 0 && !t->process.has_voted && !t->workflow.has_callback));
-    if (txn_ended(t->status))
-        return;
-    row_require(t->deadline_us == 0 && t->whole_due_us == 0 && t->children == 0 && t->open_children == 0);
-    row_require(t->pending == 0 && t->confirmable <= t->branches && t->cancellable <= t->branches);
-    row_require(t->style == SM_STYLE_NATIVE && t->order == TXN_PARALLEL && !txn_is_waiting(t));
-    row_require(!t->two_phase.execute && !t->two_phase.concluded && !t->two_phase.releases &&
-                !t->two_phase.releases_at && !t->message.outbox && !t->message.delayed);
-    row_require((is_process || t->token != 0) && t->retry.base_ms <= RETRY_MS_MAX &&
-                t->retry.cap_ms <= RETRY_MS_MAX && t->two_phase.finish_ms == 0);
-}
-
 static void check_head(const struct record *r)
 {
     struct txn t;
@@ -85,21 +67,19 @@ static void check_head(const struct record *r)
     (void)txn_encode(&t, encoded, sizeof encoded);
     row_require(txn_ended(t.status) || txn_is_resting(&t));
     row_require(t.outcome == TXN_OUTCOME_NONE && t.mode > 0 && t.mode < TXN_MODE_NR);
-    if (t.process.is_process || t.process.is_call || t.process.has_voted)
-        check_process_head(&t);
+    txn_check_flags(&t);
+    txn_get_kind(&t)->storage->check_head(&t);
     row_require(t.suspended_from < TXN_STATUS_NR && t.order <= TXN_REGISTERED);
     row_require(t.branches <= ASSENT_BRANCHES_MAX && t.children <= NEST_CHILDREN_MAX);
     row_require(t.business_type.size <= ASSENT_NAME_BYTES_MAX &&
                 t.business_key.size <= ASSENT_NAME_BYTES_MAX);
-    row_require(t.owner.size <= ASSENT_NAME_BYTES_MAX &&
-                t.message.ordering_key.size <= ASSENT_NAME_BYTES_MAX);
+    row_require(t.owner.size <= ASSENT_NAME_BYTES_MAX);
     row_require(t.reason.size <= TXN_REASON_BYTES_MAX && t.error.size <= TXN_ERROR_BYTES_MAX);
-    const struct assent_bytes indexed[] = {t.business_type, t.business_key, t.owner, t.message.ordering_key};
+    const struct assent_bytes indexed[] = {t.business_type, t.business_key, t.owner};
     for (size_t i = 0; i < sizeof indexed / sizeof indexed[0]; i++)
         row_require(indexed[i].size == 0 || memchr(indexed[i].base, 0, indexed[i].size) == NULL);
     if (t.parent.size > 0)
         require_xid(t.parent, r->ns);
-    row_require(t.mode == TXN_MODE_MESSAGE || t.message.ordering_key.size == 0);
     require_time(t.created_us);
     require_time(t.whole_due_us);
     require_time(t.deadline_us);
@@ -165,8 +145,8 @@ static void check_branch_row(const struct record *r)
         row_require(progress.outcome < TXN_OUTCOME_NR && progress.error.size <= TXN_ERROR_BYTES_MAX);
     } else if (kind == BRANCH_KEY_NAME) {
         row_require(value.size == sizeof(uint32_t));
-    } else if (kind == BRANCH_KEY_PROCESS) {
-        process_check_row(key, value);
+    } else if (txn_find_row_owner(kind) != NULL) {
+        txn_find_row_owner(kind)->check_row(key, value);
     } else if (kind == BRANCH_KEY_EDGES) {
         for (int direction = 0; direction < 2; direction++)
             (void)row_take(&value, sizeof(uint32_t) * (size_t)row_take_u32(&value));

@@ -12,6 +12,7 @@
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/archive_queue.h"
 #include "statemachine/shared/session.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/txn.h"
 
 /* The size of a page bounds its work on the loops of both clusters.  Rows that are passed over count too. */

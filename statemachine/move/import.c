@@ -12,7 +12,8 @@
 #include "statemachine/shared/timer.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/kind.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -24,50 +25,13 @@ static void remove_transaction(struct store_txn *store, struct assent_bytes xid)
     struct txn t;
     if (txn_load(store, xid, &t)) {
         txn_unindex_incarnation(store, xid, &t);
-        process_index_resting(store, xid, &t, false);
+        txn_index_resting(store, xid, &t, false);
         txn_index_move(store, xid, &t, t.status, (enum txn_status)0);
         txn_index_outcome(store, xid, &t, t.outcome, TXN_OUTCOME_NONE);
     }
     key_text(&prefix, xid);
     (void)move_remove_rows(store, STORE_TXNS, key_bytes(&prefix), &budget);
     (void)move_remove_rows(store, STORE_BRANCHES, key_bytes(&prefix), &budget);
-}
-
-static bool has_all_steps(struct store_txn *store, struct assent_bytes xid, const struct txn *workflow)
-{
-    struct branch_plan plan;
-    struct branch_progress progress;
-    for (uint32_t i = 0; i < workflow->branches; i++) {
-        if (!branch_plan_load_head(store, xid, i, &plan) || !branch_progress_kept(store, xid, i) ||
-            memchr(plan.name.base, '/', plan.name.size) == NULL)
-            return false;
-        branch_progress_load(store, xid, i, workflow, &plan, &progress);
-        if (progress.status != BRANCH_RECORDED)
-            return false;
-    }
-    return true;
-}
-
-static bool has_all_edges(struct store_txn *store, struct assent_bytes xid, const struct txn *saga)
-{
-    struct store_key k;
-    struct assent_bytes row;
-    for (uint32_t i = 0; i < saga->branches; i++) {
-        branch_key(&k, xid, BRANCH_KEY_EDGES, i);
-        if (!store_get(store, STORE_BRANCHES, key_bytes(&k), &row))
-            return false;
-    }
-    return true;
-}
-
-/* Readers allow for missing plans, because a removal takes those first.  They rely on the other rows. */
-static bool has_whole_branches(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
-{
-    if (t->process.is_process || t->process.is_call)
-        return process_has_all_rows(store, xid, t);
-    if (t->mode == TXN_MODE_WORKFLOW)
-        return has_all_steps(store, xid, t);
-    return !t->saga.edges || has_all_edges(store, xid, t);
 }
 
 /* The head is the last row of a transaction, and an export removes a transaction before it repeats it. */
@@ -82,8 +46,10 @@ static void index_transaction(struct apply *a, struct assent_bytes xid, struct a
 {
     struct txn t;
     txn_decode(&t, head);
-    /* Its removal may have begun between two pages.  A process that has changed meanwhile comes again. */
-    const bool is_damaged = a->level >= LEVEL_FORGOTTEN && !has_whole_branches(a->txn, xid, &t);
+    /* Its removal may have begun between two pages.  A process that has changed meanwhile comes again.
+     * Readers allow for missing plans, because a removal takes those first.  They rely on the other rows. */
+    const bool is_damaged =
+        a->level >= LEVEL_FORGOTTEN && !txn_get_kind(&t)->storage->has_all_rows(a->txn, xid, &t);
     if (is_damaged)
         (void)branch_remove_below(a->txn, xid, BRANCH_KEY_NR, UINT32_MAX);
     txn_index_move(a->txn, xid, &t, (enum txn_status)0, t.status);
@@ -92,11 +58,11 @@ static void index_transaction(struct apply *a, struct assent_bytes xid, struct a
         timer_set_removal(a, t.finished_us + retention_us(a->txn), TIMER_RETENTION, xid);
         return;
     }
-    t.process.was_resting = false;
-    process_index_resting(a->txn, xid, &t, true);
-    t.process.was_resting = true;
+    t.was_resting = false;
+    txn_index_resting(a->txn, xid, &t, true);
+    t.was_resting = true;
     if (is_damaged)
-        process_stop_copy(a, xid, &t);
+        txn_stop_copy(a, xid, &t);
 }
 
 static void raise_lamport(struct store_txn *store, struct assent_bytes name, struct assent_bytes value)

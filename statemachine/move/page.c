@@ -10,7 +10,7 @@
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/delivery/topic.h"
-#include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/kind.h"
 
 #define CHECKSUM_BYTES sizeof(uint64_t)
 
@@ -134,7 +134,7 @@ static void convert_head(struct assent_bytes value, const struct wall *wall, wal
     t.deadline_us = convert(wall, t.deadline_us);
     t.decided_us = convert(wall, t.decided_us);
     t.finished_us = convert(wall, t.finished_us);
-    if (t.process.is_process) /* its run is planned again */
+    if (txn_get_traits(&t)->has_calls) /* its run is planned again */
         t.whole_due_us = 0;
     codec_raw(out, txn_encode(&t, buffer, sizeof buffer));
 }
@@ -171,9 +171,11 @@ void page_convert_times(enum record_kind kind, struct assent_bytes key, struct a
         convert_head(value, wall, convert, out);
         return;
     }
-    if (kind == RECORD_BRANCH_ROW && key_take_text(&suffix, &xid) &&
-        row_take_u8(&suffix) == BRANCH_KEY_PROCESS) {
-        process_convert_times(suffix, value, wall, convert, out);
+    const struct txn_own_state *owner = NULL;
+    if (kind == RECORD_BRANCH_ROW && key_take_text(&suffix, &xid))
+        owner = txn_find_row_owner(row_take_u8(&suffix));
+    if (owner != NULL) {
+        owner->convert_times(suffix, value, wall, convert, out);
         return;
     }
     for (size_t at = 0; (at = find_next_time(kind, key, value, at)) != 0;) {

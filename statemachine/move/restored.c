@@ -8,6 +8,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -148,7 +149,7 @@ static uint32_t list_messages(const struct apply *a, struct store_key xids[STOPP
     uint32_t n = 0;
     txn_walk_open(&walk, a->txn, &range);
     while (n < STOPPED_MESSAGES && txn_walk_next(&walk, &place, &xids[n]))
-        n += txn_load(a->txn, key_bytes(&xids[n]), &t) && t.mode == TXN_MODE_MESSAGE;
+        n += txn_load(a->txn, key_bytes(&xids[n]), &t) && txn_get_traits(&t)->delivers;
     txn_walk_close(&walk);
     return n;
 }

@@ -16,8 +16,9 @@
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/sm_private.h"
-#include "statemachine/transactions/message/outbox.h"
-#include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
+#include "statemachine/transactions/kind.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define MARGIN_PREFIX    "move_margin/"
@@ -45,9 +46,7 @@ static uint64_t count_transactions(const struct apply *a, uint32_t statuses)
 /* The unfinished ones that cannot move. */
 static uint64_t count_unfinished(const struct apply *a)
 {
-    return count_transactions(a, txn_unfinished()) -
-           process_count_resting(a->txn, get_namespace(a), TXN_MODE_WORKFLOW) -
-           process_count_resting(a->txn, get_namespace(a), TXN_MODE_TCC);
+    return count_transactions(a, txn_unfinished()) - txn_count_all_resting(a->txn, get_namespace(a));
 }
 
 bool move_remove_rows(struct store_txn *store, enum store_table table, struct assent_bytes prefix,
@@ -481,7 +480,7 @@ static int keep_namespace(struct apply *a, struct move *m)
     if (m->status == MOVE_SERVED)
         return ASSENT_OK;
     if (m->status == MOVE_SEALED)
-        process_resume_namespace(a);
+        txn_resume_namespace(a);
     detach_sequences(a, m->id);
     clear_peer(m);
     m->status = MOVE_SERVED;
@@ -539,7 +538,7 @@ static int open_namespace(struct apply *a, struct move *m)
     names_raise_tokens(a, m->token);
     move_reset_import(a);
     move_confirm_arrival(a);
-    process_resume_namespace(a);
+    txn_resume_namespace(a);
     m->arrival_id = m->id;
     clear_peer(m);
     m->status = MOVE_SERVED;
@@ -572,7 +571,7 @@ static int remove_leftovers(struct apply *a, struct move *m)
         return ASSENT_OK;
     bool done = move_remove_rows(a->txn, STORE_AUDIT, move_make_prefix(&k, MOVE_KEY_CHANGE, ns), &budget);
     if (m->status != MOVE_SERVED) {
-        done &= process_stop_copies(a);
+        done &= txn_stop_copies(a);
         done &= move_remove_rows(a->txn, STORE_AUDIT, move_make_prefix(&k, MOVE_KEY_ELSEWHERE, ns), &budget);
         done &= move_remove_rows(a->txn, STORE_META, outbox_make_prefix(&k, ns), &budget);
         key_init(&k);

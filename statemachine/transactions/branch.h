@@ -216,12 +216,10 @@ void branch_call_again(struct apply *a, struct assent_bytes xid, const struct tx
 void branch_move(struct branch_progress *p, enum branch_status to);
 /* The status of a branch while the operation is under way, and when it is done. */
 enum branch_status branch_doing(enum sm_op op), branch_done(enum sm_op op);
+/* The status in which a transaction makes the operation, unless it is a delivery. */
+enum txn_status branch_find_phase(enum sm_op op);
 /* The operation a branch is in the middle of; 0: none. */
 enum sm_op branch_under_way(enum branch_status status);
-/* Operation `op` of a branch has just been done, whatever the mode: on to what comes next.
- * Does not save. */
-void branch_done_next(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal,
-                      enum sm_op op);
 /* Has it failed so often that its retry limit says it was the last time? */
 bool branch_given_up(const struct branch_plan *plan, const struct branch_progress *p);
 /* An operation that must succeed was given up: wait for an operator.  The branch's work is
@@ -240,18 +238,6 @@ int64_t branch_back_off_us(const struct txn *t, const struct branch_plan *p, uin
 int64_t branch_wait_us(const struct txn *t, const struct branch_plan *p, uint32_t ordinal,
                        const struct branch_progress *progress);
 
-/* The result of a call; borrows from the command. */
-struct report {
-    struct assent_bytes xid, branch, error;
-    enum sm_op op;
-    uint32_t attempt;
-    enum sm_outcome outcome;
-    int64_t asked_for_us; /* the participant asked to be left alone so long; 0: it did not */
-    enum sm_turn turn;
-    enum sm_certainty certainty;
-    enum reported_work work;
-    struct assent_bytes result;
-};
 /* Tell that a branch moved. */
 void branch_event(struct apply *a, struct assent_bytes xid, const struct txn *t, struct assent_bytes branch,
                   enum branch_status status);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "statemachine/resources/resource.h"
+#include "statemachine/transactions/kind.h"
 
 static const struct codec_node *field(const struct codec_node *args, uint32_t i, uint32_t skip)
 {
@@ -43,7 +44,8 @@ static int resource_parse(struct apply *a, const struct codec_node *args, uint32
         codec_kind(field(args, TXN_BRANCH_CANCEL_URL, skip)) != CODEC_NIL)
         return refuse(a, ASSENT_INVALID, "resource: it stands in place of confirmUrl and cancelUrl");
     int size = snprintf(p->database_url, sizeof(p->database_url), "%s://%.*s",
-                        mode == TXN_MODE_AT ? "at" : "xa", (int)name.size, (const char *)name.base);
+                        txn_find_databases(mode) == DATABASES_UNDO_LOG ? "at" : "xa", (int)name.size,
+                        (const char *)name.base);
     assert(size > 0 && (size_t)size < sizeof(p->database_url)); /* by schema */
     p->url[SM_OP_CONFIRM] = p->url[SM_OP_CANCEL] = bytes_of(p->database_url);
     return ASSENT_OK;
@@ -343,4 +345,19 @@ void database_show(struct apply *a, struct assent_bytes xid, const struct txn *t
         codec_pair_text(a->out, "sql", sql);
         codec_pair_bool(a->out, "any", any);
     }
+}
+
+bool try_ahead(struct store_txn *store, struct assent_bytes xid, const struct txn *t, uint32_t *ordinal)
+{
+    struct branch_plan plan;
+    if (txn_stands(t) != TXN_RUNNING || !t->execute || t->order != TXN_TRIES)
+        return false;
+    for (uint32_t i = t->cursor + 1; i < t->branches; i++) {
+        bool there = branch_plan_load_head(store, xid, i, &plan);
+        assert(there);
+        *ordinal = i;
+        if (plan.url[SM_OP_TRY].size > 0)
+            return database_of(plan.url[SM_OP_TRY]).size > 0;
+    }
+    return false;
 }

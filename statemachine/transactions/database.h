@@ -79,4 +79,8 @@ uint32_t database_pairs(const struct branch_plan *p);
 void database_show(struct apply *a, struct assent_bytes xid, const struct txn *t,
                    const struct branch_plan *p);
 
+/* The database whose try comes after the one under way, while the transaction is undecided.  False: the next
+ * try is a service's, or there is none. */
+bool try_ahead(struct store_txn *store, struct assent_bytes xid, const struct txn *t, uint32_t *ordinal);
+
 #endif /* STATEMACHINE_DATABASE_H */

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "statemachine/resources/resource.h"
-#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 
 #define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */
@@ -16,9 +16,14 @@ static bool is_decided(const struct txn *t)
     return txn_stands(t) == TXN_COMMITTING || txn_stands(t) == TXN_ROLLING_BACK || txn_ended(t->status);
 }
 
+static bool is_decided_by_sender(const struct txn *t)
+{
+    return txn_find_decider(t) == DECIDER_SENDER;
+}
+
 static bool awaits_sender(const struct txn *t)
 {
-    return (t->message.outbox && !is_decided(t)) || delegate_is_open(t);
+    return (is_decided_by_sender(t) && !is_decided(t)) || txn_awaits_caller(t);
 }
 
 /* Skipping the query of a message commits it.  A message that continues is decided by its sender, and a
@@ -27,7 +32,7 @@ static enum decision_kind find_kind(const struct txn *t, const struct decision *
 {
     if (d->kind == DECIDES_SKIP && awaits_sender(t) && bytes_equal(d->branch, bytes_of(SM_WHOLE)))
         return DECIDES_COMMIT;
-    if (d->kind == DECIDES_CONTINUE && (t->mode == TXN_MODE_MESSAGE || t->mode == TXN_MODE_WORKFLOW))
+    if (d->kind == DECIDES_CONTINUE && !txn_can_nest(t))
         return DECIDES_NOTHING;
     return d->kind;
 }
@@ -40,21 +45,21 @@ static bool needs_evidence(struct store_txn *store, struct assent_bytes xid, con
                            const struct decision *d)
 {
     const enum decision_kind kind = find_kind(t, d);
-    const bool has_databases = t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT;
+    const bool has_databases = txn_find_databases(t->mode) != DATABASES_NONE;
     struct branch_plan plan;
     uint32_t ordinal;
-    if (kind == DECIDES_NOTHING || delegate_is_open(t))
+    if (kind == DECIDES_NOTHING || txn_awaits_caller(t))
         return false;
     if (kind == DECIDES_SKIP)
         return branch_load_head(store, xid, d->branch, &ordinal, &plan) && database_has(&plan);
     if (is_decided(t))
         return kind == DECIDES_STOP && has_databases;
-    return t->message.outbox || (t->restored && (has_databases || t->children > 0));
+    return is_decided_by_sender(t) || (t->restored && (has_databases || t->children > 0));
 }
 
 static bool has_open_databases(const struct txn *t)
 {
-    return (t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT) && !is_decided(t);
+    return txn_find_databases(t->mode) != DATABASES_NONE && !is_decided(t);
 }
 
 static void list_nested(struct store_txn *store, struct assent_bytes xid, const struct txn *t, bool around,
@@ -128,7 +133,9 @@ bool decision_lacks_evidence(struct store_txn *store, struct assent_bytes xid, c
 /* A skipped cancel leaves no tombstone, so an AT try that is still running can commit afterwards. */
 static enum txn_outcome compare_skip(const struct apply *a, const struct txn *t, uint64_t found)
 {
-    const uint64_t late = t->mode == TXN_MODE_AT && a->level >= LEVEL_LATE_TRIES ? SM_FOUND_ABSENT : 0;
+    const uint64_t late = txn_find_databases(t->mode) == DATABASES_UNDO_LOG && a->level >= LEVEL_LATE_TRIES
+                              ? SM_FOUND_ABSENT
+                              : 0;
     const enum txn_status stands = txn_stands(t);
     const uint64_t against = stands == TXN_ROLLING_BACK ? SM_FOUND_COMMITTED
                              : stands == TXN_COMMITTING ? SM_FOUND_ROLLED_BACK
@@ -159,7 +166,7 @@ static enum txn_outcome compare_evidence(const struct apply *a, const struct txn
     if (kind == DECIDES_CONTINUE && (committed || (found & SM_FOUND_LOST_ROLLBACK) != 0))
         return TXN_OUTCOME_HEURISTIC;
     if ((kind == DECIDES_COMMIT && rolled_back) || (kind == DECIDES_ROLLBACK && committed) ||
-        (kind == DECIDES_STOP && committed && (t->message.outbox || (found & SM_FOUND_PREPARED) != 0)))
+        (kind == DECIDES_STOP && committed && (is_decided_by_sender(t) || (found & SM_FOUND_PREPARED) != 0)))
         return TXN_OUTCOME_HEURISTIC;
     /* Once the transaction is deleted, the orphan scan rolls such a branch back. */
     if (kind == DECIDES_STOP && txn_stands(t) == TXN_COMMITTING && (found & SM_FOUND_PREPARED) != 0 &&
@@ -208,8 +215,8 @@ static bool has_services(struct store_txn *store, struct assent_bytes xid, const
 static bool may_have_services(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                               uint64_t found)
 {
-    return !t->message.outbox && (has_services(store, xid, t) ||
-                                  (t->branches == 0 && t->children == 0 && found == 0 && !t->presumed));
+    return !is_decided_by_sender(t) && (has_services(store, xid, t) ||
+                                        (t->branches == 0 && t->children == 0 && found == 0 && !t->presumed));
 }
 
 /* Only a branch that has followed a decision proves it.  Prepared ones do not, because the backup may lack a
@@ -254,7 +261,7 @@ static void inherit_outcomes(struct apply *a, struct assent_bytes xid, const str
 bool decision_passes_over_row(const struct apply *a, const struct txn *t, const struct decision *d)
 {
     const bool asks = d->kind == DECIDES_ROLLBACK && !d->override && a->level >= LEVEL_ANNOUNCED_QUERIES;
-    return delegate_is_open(t) && d->kind != DECIDES_NOTHING && !asks;
+    return txn_awaits_caller(t) && d->kind != DECIDES_NOTHING && !asks;
 }
 
 int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
@@ -293,7 +300,7 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                    "it was settled after a restore, and services cannot be asked", bytes_of(""));
     if (a->level >= LEVEL_SKIP_FLAGGED && kind == DECIDES_SKIP && entry == NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
-    if (t->two_phase.concluded && kind == DECIDES_STOP)
+    if (txn_find_decider(t) == DECIDER_CALLER_COMMITTED && kind == DECIDES_STOP)
         raise_flag(flag, TXN_OUTCOME_HEURISTIC, "the caller's local transaction has committed", bytes_of(""));
     if (decision_passes_over_row(a, t, d))
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has decided without the caller's row",

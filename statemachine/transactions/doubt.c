@@ -1,11 +1,9 @@
 /* Puts transactions in doubt after a restore, and settles them. */
 #include "statemachine/transactions/doubt.h"
 
-#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/fate.h"
-#include "statemachine/transactions/message/ordering.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -42,18 +40,18 @@ static bool is_undecided(struct store_txn *store, struct assent_bytes xid, const
 {
     const enum txn_status stands = txn_stands(t);
     return stands != TXN_COMMITTING && stands != TXN_ROLLING_BACK &&
-           fate_of_tx_decision(store, xid, t) == SM_FATE_OPEN;
+           txn_get_kind(t)->storage->find_fate(store, xid, t) == SM_FATE_OPEN;
 }
 
 static bool is_marked_mode(enum txn_mode mode, bool all)
 {
-    return all || mode == TXN_MODE_XA || mode == TXN_MODE_AT;
+    return all || txn_find_databases(mode) != DATABASES_NONE;
 }
 
 static void mark_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool all)
 {
     t->restored = true;
-    if (all && !delegate_is_open(t) && !(t->status == TXN_PREPARING && nest_inside(a->txn, t)))
+    if (all && !txn_awaits_caller(t) && !(t->status == TXN_PREPARING && nest_inside(a->txn, t)))
         doubt_raise(a, xid, t);
     else
         txn_save(a, xid, t);
@@ -115,7 +113,7 @@ static void mark_at_once(struct apply *a, bool all)
 {
     struct codec_writer xids;
     codec_writer_init(&xids);
-    for (enum txn_mode mode = TXN_MODE_TCC; mode < TXN_MODE_NR; mode++)
+    for (enum txn_mode mode = 1; mode < TXN_MODE_NR; mode++)
         if (is_marked_mode(mode, all))
             txn_unfinished_find(a->txn, mode, collect_undecided, &xids);
     const struct assent_bytes list = codec_written(&xids);
@@ -129,11 +127,19 @@ static void mark_at_once(struct apply *a, bool all)
     codec_writer_close(&xids);
 }
 
+/* For the replay of logs from below LEVEL_RELEASE_0_6. */
+static void note_restore(struct apply *a)
+{
+    struct store_key row = {.size = 0};
+    key_u64(&row, (uint64_t)a->now_us);
+    store_put(a->txn, STORE_META, bytes_of(DOUBT_RESTORED_KEY), key_bytes(&row));
+}
+
 void doubt_after_restore(struct apply *a, uint32_t state_level)
 {
     const bool all = state_level >= LEVEL_IN_DOUBT;
     if (state_level >= LEVEL_RESTORED_ORDER && a->level < LEVEL_RELEASE_0_6)
-        ordering_note_restore(a);
+        note_restore(a);
     if (a->level >= LEVEL_DOUBT_IN_PARTS)
         mark_part(a, all, &(struct store_key){.size = 0});
     else
@@ -165,30 +171,19 @@ int doubt_check_decision(struct apply *a, const struct txn *t, enum doubt_decisi
     if ((doubt_outcomes(decision) & 1u << t->outcome) == 0)
         return refuse(a, ASSENT_CONFLICT, "the transaction is %s and %s", txn_status_name(t->status),
                       decision == DOUBT_REVIEWED ? "has no heuristic or unverified outcome" : "not in doubt");
-    const bool reviews = decision == DOUBT_REVIEWED && a->level >= LEVEL_RELEASE_0_6;
-    if (t->process.is_process && decision == DOUBT_COMMIT)
-        return refuse(a, ASSENT_INVALID,
-                      "only its function can commit a process: continue it, or roll it back");
-    if (t->mode == TXN_MODE_WORKFLOW && !t->process.is_process && decision != DOUBT_CONTINUE && !reviews)
-        return refuse(a, ASSENT_INVALID, "only the application can end a workflow: continue it, or force it");
+    const int rv = txn_get_kind(t)->actions->check_settlement(a, t, decision);
+    if (rv != ASSENT_OK)
+        return rv;
     if (t->presumed && decision == DOUBT_CONTINUE)
         return refuse(a, ASSENT_INVALID, "only its prepared branches are known: commit it or roll it back");
-    if (decision == DOUBT_COMMIT && t->mode != TXN_MODE_SAGA && t->open_children > 0)
+    if (decision == DOUBT_COMMIT && !txn_get_traits(t)->commits_early && t->open_children > 0)
         return refuse(a, ASSENT_CONFLICT, "%u nested transactions are undecided: settle them first",
                       t->open_children);
     return ASSENT_OK;
 }
 
-/* A saga commits by running its remaining steps.  Tries are not made again: if the lost cluster
- * committed, all of them had succeeded. */
-static void commit(struct apply *a, struct assent_bytes xid, struct txn *t)
+void doubt_commit(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    if (t->mode == TXN_MODE_SAGA) {
-        txn_unsuspend(a, xid, t);
-        if (t->status == TXN_ACTIVE)
-            saga_start_held(a, xid, t);
-        return;
-    }
     if (t->status == TXN_SUSPENDED)
         txn_move(t, t->suspended_from);
     t->suspended_from = (enum txn_status)0;
@@ -203,10 +198,8 @@ int doubt_settle(struct apply *a, struct assent_bytes xid, struct txn *t, enum d
     if (rv != ASSENT_OK)
         return rv;
     t->outcome = TXN_OUTCOME_NONE;
-    if (decision == DOUBT_COMMIT && t->mode == TXN_MODE_SAGA && a->level >= LEVEL_RELEASE_0_6)
-        t->saga.must_commit = true;
     if (decision == DOUBT_COMMIT) {
-        commit(a, xid, t);
+        txn_get_kind(t)->actions->settle_commit(a, xid, t);
     } else if (decision == DOUBT_ROLLBACK) {
         t->asked = true;
         txn_back(a, xid, t, reason);

@@ -24,6 +24,9 @@
 
 #include "statemachine/transactions/txn.h"
 
+/* In STORE_META: the time of the latest restore below LEVEL_RELEASE_0_6, by which old logs flag messages. */
+#define DOUBT_RESTORED_KEY "ordering_restored"
+
 #define DOUBT_PART_ROWS 1000u /* transactions and their branches that one command visits */
 
 enum doubt_decision {
@@ -55,5 +58,8 @@ int doubt_check_decision(struct apply *a, const struct txn *t, enum doubt_decisi
 /* Carry out an operator's decision, or refuse it and change nothing.  Saves. */
 int doubt_settle(struct apply *a, struct assent_bytes xid, struct txn *t, enum doubt_decision decision,
                  struct assent_bytes reason);
+/* The commit of a kind that only has to vote.  Tries are not made again: if the lost cluster committed, all
+ * of them had succeeded.  Saves. */
+void doubt_commit(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 #endif /* STATEMACHINE_DOUBT_H */

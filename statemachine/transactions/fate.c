@@ -22,6 +22,7 @@
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -68,8 +69,6 @@ static enum sm_fate parse_tx_decision(struct assent_bytes business_type, struct 
 
 enum sm_fate fate_of_tx_decision(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
-    if (t->mode != TXN_MODE_WORKFLOW || t->process.is_process)
-        return SM_FATE_OPEN;
     return parse_tx_decision(t->business_type, txn_callback_load(store, xid).name);
 }
 
@@ -78,13 +77,13 @@ static enum sm_fate fate_of(struct store_txn *read, struct assent_bytes xid, str
                             const struct txn *t)
 {
     const enum txn_status stands = txn_stands(t);
-    const enum sm_fate logged = fate_of_tx_decision(read, xid, t);
+    const enum sm_fate logged = txn_get_kind(t)->storage->find_fate(read, xid, t);
     if (logged != SM_FATE_OPEN)
         return logged;
     if (t->outcome == TXN_OUTCOME_IN_DOUBT || t->status == TXN_STOPPED)
         return SM_FATE_OPERATOR;
     if (stands == TXN_ROLLED_BACK ||
-        (stands == TXN_ROLLING_BACK && (t->waits_for != TXN_WAIT_CHILDREN || t->two_phase.releases)))
+        (stands == TXN_ROLLING_BACK && t->waits_for != TXN_WAIT_CHILDREN))
         return SM_FATE_ROLLBACK;
     if (stands != TXN_COMMITTING && !(stands == TXN_COMMITTED && nest_final(read, t)))
         return SM_FATE_OPEN;

@@ -7,7 +7,7 @@
 
 #include "statemachine/transactions/txn.h"
 
-/* SM_FATE_COMMIT or SM_FATE_ROLLBACK if the transaction is such a decision, else SM_FATE_OPEN. */
+/* SM_FATE_COMMIT or SM_FATE_ROLLBACK if the workflow is such a decision, else SM_FATE_OPEN. */
 enum sm_fate fate_of_tx_decision(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 /* Does the WORKFLOW_PREPARE at hand ask for such a decision? */
 bool fate_is_tx_decision(const struct apply *a);

@@ -6,11 +6,11 @@
 #include <stdlib.h>
 
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/result.h"
 
-static uint64_t hash_numbers(uint64_t hash, const uint64_t *numbers, size_t n)
+uint64_t fingerprint_hash_numbers(uint64_t hash, const uint64_t *numbers, size_t n)
 {
     struct store_key bytes;
     key_init(&bytes);
@@ -20,8 +20,8 @@ static uint64_t hash_numbers(uint64_t hash, const uint64_t *numbers, size_t n)
 }
 
 /* NEST_DEPTH_MAX bounds the recursion. */
-static uint64_t hash_heads(uint64_t hash, struct store_txn *store, struct assent_bytes xid,
-                           const struct txn *t)
+uint64_t fingerprint_hash_heads(uint64_t hash, struct store_txn *store, struct assent_bytes xid,
+                                const struct txn *t)
 {
     const uint64_t head[] = {(uint64_t)t->created_us,
                              t->status,
@@ -30,9 +30,9 @@ static uint64_t hash_heads(uint64_t hash, struct store_txn *store, struct assent
                              t->branches,
                              t->cancellable,
                              t->pending,
-                             t->two_phase.delegated,
-                             t->two_phase.concluded};
-    hash = hash_numbers(hash, head, sizeof head / sizeof head[0]);
+                             txn_get_traits(t)->has_two_phases && txn_has_whole_call(t),
+                             txn_find_decider(t) == DECIDER_CALLER_COMMITTED};
+    hash = fingerprint_hash_numbers(hash, head, sizeof head / sizeof head[0]);
     if (t->children == 0)
         return hash;
     struct store_key *xids = calloc(t->children, sizeof *xids);
@@ -41,15 +41,16 @@ static uint64_t hash_heads(uint64_t hash, struct store_txn *store, struct assent
     for (uint32_t i = 0; i < n; i++) {
         struct txn child;
         if (txn_load(store, key_bytes(&xids[i]), &child))
-            hash = hash_heads(hash, store, key_bytes(&xids[i]), &child);
+            hash = fingerprint_hash_heads(hash, store, key_bytes(&xids[i]), &child);
     }
     free(xids);
     return hash;
 }
 
-static uint64_t hash_branches(uint64_t hash, struct store_txn *store, struct assent_bytes xid,
-                              const struct txn *t)
+uint64_t fingerprint_hash_branches(uint64_t hash, const struct apply *a, struct assent_bytes xid,
+                                   const struct txn *t)
 {
+    struct store_txn *store = a->txn;
     struct branch_plan plan;
     struct branch_progress p;
     for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
@@ -57,30 +58,16 @@ static uint64_t hash_branches(uint64_t hash, struct store_txn *store, struct ass
         branch_progress_load(store, xid, i, t, &plan, &p);
         /* A result records an acknowledgement that has come before its step's turn. */
         const uint64_t progress[] = {p.status, p.action, p.outcome, result_exists(store, xid, i)};
-        hash = hash_numbers(hash, progress, sizeof progress / sizeof progress[0]);
+        hash = fingerprint_hash_numbers(hash, progress, sizeof progress / sizeof progress[0]);
     }
     return hash;
-}
-
-static uint64_t hash_process(uint64_t hash, const struct apply *a, struct assent_bytes xid)
-{
-    const struct process_wait wait = process_find_wait(a->txn, a->wall, a->now_us, xid);
-    const uint64_t counts[] = {wait.positions, wait.signals};
-    struct txn call;
-    hash = hash_numbers(hash, counts, sizeof counts / sizeof counts[0]);
-    if (wait.kind != PROCESS_AWAITS_CALL || !txn_load(a->txn, key_bytes(&wait.name), &call))
-        return hash;
-    return hash_heads(hash, a->txn, key_bytes(&wait.name), &call);
 }
 
 struct fingerprint fingerprint_make(const struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct fingerprint out;
-    uint64_t hash = hash_heads(0, a->txn, xid, t);
-    if (t->process.is_process)
-        hash = hash_process(hash, a, xid);
-    else if (t->mode != TXN_MODE_WORKFLOW) /* whose steps are only records */
-        hash = hash_branches(hash, a->txn, xid, t);
+    uint64_t hash = fingerprint_hash_heads(0, a->txn, xid, t);
+    hash = txn_get_kind(t)->actions->hash_state(hash, a, xid, t);
     (void)snprintf(out.text, sizeof out.text, "%016" PRIx64, hash);
     return out;
 }

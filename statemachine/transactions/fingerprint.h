@@ -4,8 +4,8 @@
  * It changes with everything that decides which calls an action causes, and not with a failed attempt, so
  * a transaction that is stuck keeps it.  Apply compares it, so its inputs are a format.  It is not stored,
  * and need not survive a restore or a move. */
-#ifndef STATEMACHINE_OPERATOR_FINGERPRINT_H
-#define STATEMACHINE_OPERATOR_FINGERPRINT_H
+#ifndef STATEMACHINE_FINGERPRINT_H
+#define STATEMACHINE_FINGERPRINT_H
 
 #include "statemachine/transactions/txn.h"
 
@@ -16,4 +16,11 @@ struct fingerprint {
 /* Reads the transaction's branches, and the heads of those nested in it or of its open call. */
 struct fingerprint fingerprint_make(const struct apply *a, struct assent_bytes xid, const struct txn *t);
 
-#endif /* STATEMACHINE_OPERATOR_FINGERPRINT_H */
+/* For the kinds: each adds to `hash`. */
+uint64_t fingerprint_hash_numbers(uint64_t hash, const uint64_t *numbers, size_t n);
+uint64_t fingerprint_hash_heads(uint64_t hash, struct store_txn *store, struct assent_bytes xid,
+                                const struct txn *t);
+uint64_t fingerprint_hash_branches(uint64_t hash, const struct apply *a, struct assent_bytes xid,
+                                   const struct txn *t);
+
+#endif /* STATEMACHINE_FINGERPRINT_H */

@@ -4,6 +4,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/mask.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/seata.h"
 
@@ -98,7 +99,7 @@ static bool find_step(struct store_txn *store, struct store_key *owner, struct t
 {
     struct branch_plan plan;
     for (uint32_t depth = 0; depth <= NEST_DEPTH_MAX && txn_load(store, key_bytes(owner), t); depth++) {
-        if (!txn_two_phase(t->mode) || t->shrunk)
+        if (!txn_get_traits(t)->has_two_phases || t->shrunk)
             return false;
         if (branch_find(store, key_bytes(owner), name, ordinal))
             return branch_plan_load_head(store, key_bytes(owner), *ordinal, &plan);
@@ -134,19 +135,20 @@ static bool has_history(const struct txn *t, const struct branch_plan *plan)
 {
     if (plan->is_step)
         return plan->step.size > 0; /* one without a name only claims its branch */
-    return t->mode == TXN_MODE_SAGA || (t->mode == TXN_MODE_TCC && !database_has(plan) && !seata_has(plan));
+    const bool is_tcc = txn_get_traits(t)->has_two_phases && txn_find_databases(t->mode) == DATABASES_NONE;
+    return txn_get_traits(t)->runs_steps || (is_tcc && !database_has(plan) && !seata_has(plan));
 }
 
 static bool is_run_by_cluster(const struct txn *t, const struct branch_plan *plan)
 {
-    return t->mode == TXN_MODE_SAGA || (t->two_phase.execute && plan->url[SM_OP_TRY].size > 0);
+    return txn_get_traits(t)->runs_steps || (t->execute && plan->url[SM_OP_TRY].size > 0);
 }
 
 /* Of a compensation that has ended without saying what it found. */
 static enum branch_undo infer_undo(const struct txn *t, const struct branch_plan *plan,
                                    const struct branch_progress *p)
 {
-    const bool is_saga = t->mode == TXN_MODE_SAGA;
+    const bool is_saga = txn_get_traits(t)->runs_steps;
     const bool has_succeeded =
         is_saga ? p->action == SM_OUTCOME_SUCCESS : p->history.ran_us != 0 && !p->history.has_failed;
     if (plan->url[plan->forward + 1].size > 0)

@@ -7,7 +7,7 @@
 #ifndef STATEMACHINE_HISTORY_H
 #define STATEMACHINE_HISTORY_H
 
-#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/report.h"
 
 /* These change only `p`, and nothing below LEVEL_STEP_HISTORY. */
 

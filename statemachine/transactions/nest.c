@@ -10,13 +10,8 @@
 #include "common/planted.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/usage.h"
-#include "statemachine/transactions/caller/delegate.h"
-#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/process/process.h"
-#include "statemachine/transactions/saga/saga.h"
-#include "statemachine/transactions/two_phase/phase_two.h"
-#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/unverified.h"
 
 /* ---- the row of a child: one byte.  Numbers are stored and never reused. */
@@ -86,16 +81,16 @@ struct store_key *nest_list_children(struct store_txn *store, struct assent_byte
 /* The call of a process is the top of its tree. */
 static struct assent_bytes get_tree_parent(const struct txn *t)
 {
-    return t->process.is_call ? (struct assent_bytes){NULL, 0} : t->parent;
+    return txn_get_traits(t)->is_tree_top ? (struct assent_bytes){NULL, 0} : t->parent;
 }
 
 bool nest_is_in_process(struct store_txn *store, const struct txn *t)
 {
     struct txn top;
-    if (t->process.is_call || t->parent.size == 0)
-        return t->process.is_call;
+    if (get_tree_parent(t).size == 0)
+        return txn_get_traits(t)->is_tree_top;
     const struct store_key xid = nest_find_top(store, t->parent, t);
-    return txn_load(store, key_bytes(&xid), &top) && top.process.is_call;
+    return txn_load(store, key_bytes(&xid), &top) && txn_get_traits(&top)->is_tree_top;
 }
 
 bool nest_inside(struct store_txn *store, const struct txn *t)
@@ -136,8 +131,8 @@ static bool find_unfinished(struct store_txn *store, struct assent_bytes xid, co
         struct txn child;
         if (!txn_load(store, key_bytes(&list[i]), &child))
             continue;
-        has_found = !txn_ended(child.status) &&
-                    (search != SEARCH_XA_ABOVE_STOPPED || (child.mode == TXN_MODE_XA && child.branches > 0));
+        const bool prepares = txn_find_databases(child.mode) == DATABASES_PREPARED && child.branches > 0;
+        has_found = !txn_ended(child.status) && (search != SEARCH_XA_ABOVE_STOPPED || prepares);
         if (has_found && found != NULL)
             *found = list[i];
         has_found = has_found || find_unfinished(store, key_bytes(&list[i]), &child, search, found);
@@ -197,7 +192,7 @@ static bool is_final(struct store_txn *store, const struct txn *t)
     enum txn_status stands = txn_stands(t);
     if (t->status == TXN_STOPPED || (stands != TXN_COMMITTING && stands != TXN_COMMITTED))
         return false;
-    if (txn_two_phase(t->mode)) /* it waited with its vote until this was so */
+    if (txn_get_traits(t)->has_two_phases) /* it waited with its vote until this was so */
         return true;
     key_init(&at);
     key_tail(&at, t->parent);
@@ -207,7 +202,7 @@ static bool is_final(struct store_txn *store, const struct txn *t)
         stands = txn_stands(&up);
         if (stands != TXN_COMMITTING && stands != TXN_COMMITTED)
             return false;
-        if (txn_two_phase(up.mode))
+        if (txn_get_traits(&up)->has_two_phases)
             return true;
         key_init(&at);
         key_tail(&at, up.parent);
@@ -281,7 +276,7 @@ int nest_check(struct apply *a, const struct txn *t)
         return ASSENT_OK;
     if (!txn_load(a->txn, t->parent, &up))
         return refuse(a, ASSENT_TXN_NOT_FOUND, "parent: no such transaction");
-    if (!txn_two_phase(up.mode) && up.mode != TXN_MODE_SAGA)
+    if (!txn_can_nest(&up))
         return refuse(a, ASSENT_INVALID, "parent: nothing nests in a %s", txn_mode_name(up.mode));
     if (up.status == TXN_SUSPENDED)
         return refuse(a, ASSENT_CONFLICT, "parent: it waits for an operator");
@@ -290,7 +285,7 @@ int nest_check(struct apply *a, const struct txn *t)
     for (int depth = 1;; depth++) {
         if (up.children >= NEST_CHILDREN_MAX)
             return refuse(a, ASSENT_LIMIT, "parent: %d transactions are nested there", NEST_CHILDREN_MAX);
-        if (up.process.is_call && (t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT))
+        if (txn_get_traits(&up)->is_tree_top && txn_find_databases(t->mode) != DATABASES_NONE)
             return nest_refuse_database(a);
         if (get_tree_parent(&up).size == 0)
             return ASSENT_OK;
@@ -342,7 +337,7 @@ static void queue_put(struct nest_queue *q, struct assent_bytes xid)
 
 void nest_moved(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
-    if (t->parent.size > 0 || t->children > 0 || t->process.is_process)
+    if (t->parent.size > 0 || t->children > 0 || txn_get_traits(t)->has_calls)
         queue_put(a->nest, xid);
 }
 
@@ -350,17 +345,8 @@ void nest_moved(struct apply *a, struct assent_bytes xid, const struct txn *t)
 static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     assert(t->open_children == 0);
-    if (t->status == TXN_RUNNING && t->pending == 0 && t->mode == TXN_MODE_SAGA)
-        saga_settle(a, xid, t);
-    else if (t->status == TXN_RUNNING && t->pending == 0)
-        try_settle(a, xid, t);
-    else if (t->status == TXN_ROLLING_BACK && t->waits_for == TXN_WAIT_CHILDREN)
-        txn_back_begin(a, xid, t);
-    else if (t->status == TXN_PREPARING && t->two_phase.concluded)
-        delegate_decide_commit(a, xid, t);
-    else
-        return;
-    txn_save(a, xid, t);
+    if (txn_get_kind(t)->relatives->follow_children(a, xid, t))
+        txn_save(a, xid, t);
 }
 
 /* Children first: turn back whoever can be, and count them all anew. */
@@ -374,7 +360,7 @@ static void turn_children(struct apply *a, struct assent_bytes xid, struct txn *
         if (!txn_load(a->txn, child_xid, &child))
             continue; /* ended and forgotten while it was nested in nothing that counted */
         if (is_undecided(&child) || child.status == TXN_PREPARING ||
-            (child.mode == TXN_MODE_SAGA && child.status == TXN_COMMITTED)) {
+            (txn_get_traits(&child)->commits_early && child.status == TXN_COMMITTED)) {
             child.asked = t->asked;
             txn_back(a, child_xid, &child, bytes_of("the transaction around it rolled back"));
         }
@@ -437,8 +423,8 @@ static void account(struct apply *a, struct assent_bytes xid, const struct txn *
 static void tell_final(struct apply *a, struct assent_bytes parent, struct assent_bytes xid, struct txn *t)
 {
     uint8_t state;
-    if (t->mode != TXN_MODE_SAGA || t->status != TXN_COMMITTED || !child_get(a->txn, parent, xid, &state) ||
-        state == CHILD_TOLD)
+    if (!txn_get_traits(t)->commits_early || t->status != TXN_COMMITTED ||
+        !child_get(a->txn, parent, xid, &state) || state == CHILD_TOLD)
         return;
     assert(state == CHILD_CLOSED);
     child_put(a->txn, parent, xid, CHILD_TOLD);
@@ -523,7 +509,7 @@ static void resume_tree(struct apply *a, struct assent_bytes xid, bool is_open)
     struct store_key *list = nest_list_children(a->txn, xid, &t, &n);
     if (txn_ended(t.status) && !(is_open && nest_keeps_locks(a, xid, &t)))
         freeze_follow(a, xid, TXN_COMMITTING, t.status, false);
-    else if (phase_two_resume_confirms(a, xid, &t))
+    else if (txn_get_kind(&t)->relatives->follow_tree(a, xid, &t))
         txn_save(a, xid, &t);
     for (uint32_t i = 0; i < n; i++)
         resume_tree(a, key_bytes(&list[i]), is_stopped ? is_tree_open(a->txn, key_bytes(&list[i])) : is_open);
@@ -547,68 +533,11 @@ static void queue_tree(struct apply *a, struct assent_bytes xid, const struct tx
         queue_put(trees, key_bytes(&top));
 }
 
-static bool has_failing_restore(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+static void notify_parent(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
-    struct branch_plan plan;
-    struct branch_progress p;
-    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
-        branch_progress_load(store, xid, i, t, &plan, &p);
-        if (database_has(&plan) && p.status != BRANCH_CANCELLED && p.errors > 0)
-            return true;
-    }
-    return false;
-}
-
-static bool has_service_to_cancel(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
-{
-    struct branch_plan plan;
-    struct branch_progress p;
-    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
-        if (database_has(&plan) || plan.url[SM_OP_CANCEL].size == 0)
-            continue;
-        branch_progress_load(store, xid, i, t, &plan, &p);
-        const bool was_never_tried =
-            t->two_phase.execute && p.status == BRANCH_REGISTERED && branch_progress_kept(store, xid, i);
-        if (p.status != BRANCH_CANCELLED && !was_never_tried)
-            return true;
-    }
-    return false;
-}
-
-static bool has_services_below(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
-{
-    uint32_t n;
-    bool found = false;
-    struct store_key *list = nest_list_children(store, xid, t, &n);
-    for (uint32_t i = 0; i < n && !found; i++) {
-        const struct assent_bytes at = key_bytes(&list[i]);
-        struct txn child;
-        found = txn_load(store, at, &child) && !txn_ended(child.status) &&
-                (child.mode == TXN_MODE_SAGA || has_service_to_cancel(store, at, &child) ||
-                 has_services_below(store, at, &child));
-    }
-    free(list);
-    return found;
-}
-
-/* A row of an ancestor can keep a restore from succeeding, for example by a foreign key.  The ancestor's rows
- * stay for the services below it, which may rely on them. */
-static void release_ancestors(struct apply *a, struct assent_bytes xid, const struct txn *t)
-{
-    struct txn up;
-    struct store_key at = {.size = 0};
-    if (a->level < LEVEL_BLOCKED_RESTORES || t->mode != TXN_MODE_AT || txn_stands(t) != TXN_ROLLING_BACK ||
-        t->status == TXN_STOPPED || !has_failing_restore(a->txn, xid, t))
-        return;
-    key_tail(&at, t->parent);
-    while (at.size > 0 && txn_load(a->txn, key_bytes(&at), &up) && up.status == TXN_ROLLING_BACK) {
-        const struct assent_bytes own = key_bytes(&at);
-        if (up.mode == TXN_MODE_AT && !up.two_phase.releases_at && !has_services_below(a->txn, own, &up) &&
-            phase_two_release_at(a, own, &up))
-            txn_save(a, own, &up);
-        key_init(&at);
-        key_tail(&at, up.parent);
-    }
+    struct txn parent;
+    if (txn_load(a->txn, t->parent, &parent))
+        txn_get_kind(&parent)->relatives->follow_call(a, xid, t);
 }
 
 static void settle_moved(struct apply *a, struct assent_bytes xid, struct nest_queue *trees)
@@ -616,16 +545,17 @@ static void settle_moved(struct apply *a, struct assent_bytes xid, struct nest_q
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return;
-    if (t.process.is_process) {
-        process_settle(a, xid);
+    const struct txn_kind *kind = txn_get_kind(&t);
+    if (kind->traits->has_calls) {
+        (void)kind->relatives->follow_children(a, xid, &t);
         return;
     }
-    if (t.process.is_call || (t.shrunk && t.parent.size > 0)) /* a shrunk one does not know what it was */
-        process_follow_call(a, xid, &t);
+    if (kind->traits->is_tree_top || (t.shrunk && t.parent.size > 0)) /* a shrunk one may have been */
+        notify_parent(a, xid, &t);
     raise_outcome(a, xid, &t);
     account(a, xid, &t);
     roll_back_step_owner(a, xid, &t);
-    release_ancestors(a, xid, &t);
+    kind->relatives->follow_move(a, xid, &t);
     if (a->level >= LEVEL_WHOLE_TREES && txn_ended(t.status))
         queue_tree(a, xid, &t, trees);
     if (t.children == 0)

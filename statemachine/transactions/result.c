@@ -5,7 +5,6 @@
 
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
 
 /* Results in a status; GET /transaction/{xid} has more. */
@@ -70,22 +69,13 @@ static int compare_sources(const void *pa, const void *pb)
     return memcmp(x->name.base, y->name.base, x->name.size);
 }
 
-/* Why branch `from` may not have succeeded when branch `to` is called; NULL: it has. */
-static const char *find_race(const struct apply *a, const struct txn *t, uint32_t from, uint32_t to)
+const char *result_check_order(uint32_t from, uint32_t to)
 {
-    if (t->mode == TXN_MODE_SAGA && t->saga.concurrent) {
-        const struct codec_node *before = saga_plan_before(a, to);
-        for (uint32_t i = 0; i < codec_size(before); i++)
-            if (codec_as_uint(codec_at(before, i)) == from)
-                return NULL;
-        return "must be among the steps in after";
-    }
-    if (t->two_phase.execute && t->order == TXN_PARALLEL)
-        return "is tried at the same time: set order to forward or reverse";
     return from < to ? NULL : "is not an earlier branch";
 }
 
-int result_check_sources(struct apply *a, const struct txn *t, const struct branch_plan *plans, uint32_t n)
+int result_check_sources(struct apply *a, const struct txn *t, const struct branch_plan *plans, uint32_t n,
+                         result_race_fn find_race)
 {
     uint32_t first = 0, kept = 0;
     while (first < n && codec_size(plans[first].source_list) == 0)

@@ -15,8 +15,13 @@
 
 /* Read `keepResult` at position `at` of `args`, and `useResults` after it.  `p` has its URLs. */
 int result_parse_options(struct apply *a, const struct codec_node *args, uint32_t at, struct branch_plan *p);
+/* Why branch `from` may not have succeeded when branch `to` is called; NULL: it has. */
+typedef const char *(*result_race_fn)(const struct apply *a, const struct txn *t, uint32_t from, uint32_t to);
+/* That answer where the calls follow the order of the branches. */
+const char *result_check_order(uint32_t from, uint32_t to);
 /* Does every branch use only results that are stored before it is called?  The names are distinct. */
-int result_check_sources(struct apply *a, const struct txn *t, const struct branch_plan *plans, uint32_t n);
+int result_check_sources(struct apply *a, const struct txn *t, const struct branch_plan *plans, uint32_t n,
+                         result_race_fn find_race);
 /* The same for a branch that is registered alone. */
 int result_check_registered(struct apply *a, struct assent_bytes xid, const struct branch_plan *p);
 

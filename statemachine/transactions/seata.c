@@ -1,8 +1,8 @@
 /* Transactions of Seata's clients: what their rules add, and what their states are called. */
 #include "statemachine/transactions/seata.h"
 
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/result.h"
-#include "statemachine/transactions/two_phase/phase_two.h"
 
 const struct retry_policy seata_retry = {.base_ms = 1000, .cap_ms = 1000, .factor = 100};
 
@@ -111,7 +111,8 @@ bool seata_follow(struct apply *a, struct assent_bytes xid, struct txn *t, bool 
 {
     if (!is_saga(a->txn, xid, t))
         return false;
-    phase_two_turn(a, xid, t, t->status == TXN_COMMITTING ? TXN_ROLLING_BACK : TXN_COMMITTING, ended);
+    const enum txn_status to = t->status == TXN_COMMITTING ? TXN_ROLLING_BACK : TXN_COMMITTING;
+    txn_get_kind(t)->decisions->turn(a, xid, t, to, ended);
     return true;
 }
 
@@ -119,7 +120,7 @@ bool seata_ended(struct apply *a, struct assent_bytes xid, struct txn *t, enum t
 {
     if (a->level < LEVEL_SAGA_TURNS || !is_saga(a->txn, xid, t))
         return false;
-    phase_two_turn(a, xid, t, way, true);
+    txn_get_kind(t)->decisions->turn(a, xid, t, way, true);
     return true;
 }
 
@@ -144,7 +145,7 @@ int branch_change(struct apply *a)
     uint32_t ordinal;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
-    if (!txn_two_phase(t.mode))
+    if (!txn_get_traits(&t)->has_two_phases)
         return refuse(a, ASSENT_INVALID, "a %s takes no branches", txn_mode_name(t.mode));
     if (t.status != TXN_ACTIVE)
         return txn_decided(a, &t);

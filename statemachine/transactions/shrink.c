@@ -1,8 +1,8 @@
 /* Shrinking an archived transaction, and what is asked of it afterwards. */
 #include "statemachine/transactions/shrink.h"
 
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
 
@@ -21,25 +21,14 @@ static uint64_t hash_number(uint64_t number, uint64_t seed)
 
 struct digest_maker txn_start_digest(const struct txn *t, struct assent_bytes custom_data)
 {
-    const uint64_t numbers[] = {t->mode,
-                                t->timeout_ms,
-                                t->order,
-                                t->two_phase.execute,
-                                t->protocol,
-                                t->call_timeout_ms,
-                                t->saga.concurrent,
-                                t->saga.edges,
-                                t->saga.on_failure,
-                                t->saga.retry_limit};
     const struct assent_bytes texts[] = {t->parent, t->business_type, t->business_key, txn_get_given_owner(t),
                                          custom_data};
-    struct digest_maker d = {0, 0, 0};
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        d.head = hash_number(numbers[i], d.head);
+    const struct assent_bytes ordering_key = txn_get_kind(t)->branches->get_ordering_key(t);
+    struct digest_maker d = {.head = txn_hash_options(t)};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         d.head = store_hash(texts[i], d.head);
-    if (t->message.ordering_key.size > 0)
-        d.head = store_hash(t->message.ordering_key, d.head);
+    if (ordering_key.size > 0)
+        d.head = store_hash(ordering_key, d.head);
     return d;
 }
 
@@ -110,7 +99,7 @@ static struct digest_maker digest_stored(struct apply *a, struct assent_bytes xi
         return d;
     d = txn_start_digest(t, txn_custom(a->txn, xid));
     const struct txn_callback callback = txn_callback_load(a->txn, xid);
-    if (t->mode == TXN_MODE_MESSAGE || t->mode == TXN_MODE_WORKFLOW)
+    if (!txn_can_nest(t)) /* the others get a query only after their begin */
         txn_digest_callback(&d, callback.url, callback.name, callback.payload);
     for (uint32_t i = 0; i < t->begun && branch_plan_load(a->txn, xid, i, &plan); i++)
         txn_digest_branch(&d, &plan);
@@ -160,7 +149,7 @@ bool txn_has_branch(struct store_txn *store, struct assent_bytes xid, const stru
         return branch_find(store, xid, name, &ordinal);
     struct assent_bytes names = txn_row_get(store, xid, TXN_ROW_NAMES);
     if (names.size == 0)
-        return t->mode != TXN_MODE_WORKFLOW && branch_parse_default_name(name, &ordinal) &&
+        return txn_get_traits(t)->calls_branches && branch_parse_default_name(name, &ordinal) &&
                ordinal < t->branches;
     while (key_take_text(&names, &stored))
         if (bytes_equal(stored, name))
@@ -170,36 +159,9 @@ bool txn_has_branch(struct store_txn *store, struct assent_bytes xid, const stru
 
 /* ---- shrinking ---- */
 
-static bool keeps_workflow(const struct apply *a, const struct txn *t)
+void txn_shrink_callback(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    return t->mode == TXN_MODE_WORKFLOW && a->level >= LEVEL_REPEATS_KEPT;
-}
-
-/* After a rollback, the response to a repeated acknowledgement depends on how far its step had come.  After a
- * commit, a failure contradicts it unless the step was called again or skipped. */
-static bool keeps_acknowledgements(const struct apply *a, struct assent_bytes xid, const struct txn *t)
-{
-    struct branch_plan plan;
-    struct branch_progress progress;
-    const bool is_rolled_back = t->status == TXN_ROLLED_BACK;
-    if (t->mode != TXN_MODE_SAGA || a->level < (is_rolled_back ? LEVEL_REPEATS_KEPT : LEVEL_RELEASE_0_6))
-        return false;
-    for (uint32_t i = 0; i < t->branches && branch_plan_load(a->txn, xid, i, &plan); i++) {
-        if (plan.acknowledge_ms == 0)
-            continue;
-        branch_progress_load(a->txn, xid, i, t, &plan, &progress);
-        if (is_rolled_back || progress.token != 0 || progress.outcome != TXN_OUTCOME_NONE)
-            return true;
-    }
-    return false;
-}
-
-static void shrink_callback(struct apply *a, struct assent_bytes xid, const struct txn *t)
-{
-    const struct txn_callback callback = txn_callback_load(a->txn, xid);
-    if (t->mode == TXN_MODE_WORKFLOW)
-        txn_callback_put(a->txn, xid, &(struct txn_callback){.name = callback.name});
-    else if (txn_has_whole_call(t) || callback.row_resource.size > 0)
+    if (txn_has_whole_call(t) || txn_callback_load(a->txn, xid).row_resource.size > 0)
         txn_remove_row(a->txn, xid, TXN_ROW_CALLBACK);
 }
 
@@ -210,9 +172,8 @@ static void shrink_head(struct apply *a, struct assent_bytes xid, struct txn *t)
     t->head_digest = (uint32_t)d.head;
     t->plans_digest = (uint32_t)d.plans;
     txn_remove_row(a->txn, xid, TXN_ROW_SUBMITTED);
-    if (!keeps_workflow(a, t))
-        shrink_callback(a, xid, t);
-    if (t->status == TXN_COMMITTED && t->mode != TXN_MODE_WORKFLOW)
+    txn_get_kind(t)->storage->shrink(a, xid, t);
+    if (t->status == TXN_COMMITTED && txn_get_traits(t)->calls_branches)
         save_names(a, xid, t);
     if (t->custom)
         txn_remove_row(a->txn, xid, TXN_ROW_CUSTOM);
@@ -223,15 +184,15 @@ static void shrink_head(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_unlist(a->txn, xid, t);
     if (!nested)
         t->business_key = nothing;
-    if (!nested && t->mode != TXN_MODE_WORKFLOW)
+    if (!nested && txn_get_traits(t)->calls_branches)
         t->business_type = nothing;
-    t->message.ordering_key = nothing;
     t->shrunk = true;
     txn_head_put(a->txn, xid, t);
 }
 
 bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
+    const struct txn_storage *storage = txn_get_kind(t)->storage;
     assert(txn_ended(t->status));
     if (!t->shrunk) {
         if (t->status == TXN_STOPPED || t->outcome != TXN_OUTCOME_NONE || nest_kept(a->txn, t))
@@ -239,10 +200,10 @@ bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
         if (a->level >= LEVEL_OUTCOMES_STAY &&
             nest_has_unfinished(a->txn, xid, t)) /* it may get their outcome */
             return true;
-        if (t->process.is_process || wait_step_may_reopen(a, xid, t))
+        if (!storage->may_shrink(a, xid, t))
             return true;
         shrink_head(a, xid, t);
     }
-    return keeps_workflow(a, t) || keeps_acknowledgements(a, xid, t) ||
+    return storage->keeps_branches(a, xid, t) ||
            branch_remove_below(a->txn, xid, BRANCH_KEY_RESULT, REMOVED_ROWS);
 }

@@ -46,5 +46,7 @@ void txn_store_topic_digest(struct store_txn *store, struct assent_bytes xid, co
  * that has shrunk, or whose digest is stored, matches any digest. */
 void txn_change_submitted(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
                           const struct branch_plan *plan);
+/* Remove the row TXN_ROW_CALLBACK, for a kind that does not need it afterwards. */
+void txn_shrink_callback(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 #endif /* STATEMACHINE_SHRINK_H */

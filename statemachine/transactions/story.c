@@ -1,6 +1,8 @@
 /* Derives what a step did from its history and its progress. */
 #include "statemachine/transactions/story.h"
 
+#include "statemachine/transactions/kind.h"
+
 /* A wait that timed out, the run that followed it, and the confirm or the compensation. */
 enum { EVENT_TIMEOUT, EVENT_RUN, EVENT_END, EVENT_NR };
 
@@ -39,7 +41,7 @@ static bool has_succeeded(const struct step *s)
         return false;
     if (s->is_run_by_cluster)
         return s->p->action == SM_OUTCOME_SUCCESS || s->facts->ran_us != 0;
-    return s->facts->undo == BRANCH_UNDO_DONE || s->t->process.has_voted ||
+    return s->facts->undo == BRANCH_UNDO_DONE || txn_find_decider(s->t) == DECIDER_CALLER_VOTED ||
            txn_stands(s->t) == TXN_COMMITTING || txn_stands(s->t) == TXN_COMMITTED;
 }
 

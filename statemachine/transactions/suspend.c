@@ -20,16 +20,12 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
-#include "statemachine/transactions/caller/delegate.h"
+#include "statemachine/transactions/accepted.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"
 #include "statemachine/transactions/history.h"
-#include "statemachine/transactions/message/delay.h"
-#include "statemachine/transactions/message/ordering.h"
-#include "statemachine/transactions/process/process.h"
-#include "statemachine/transactions/saga/saga.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/suspend.h"
-#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
@@ -38,13 +34,10 @@ enum txn_status txn_stands(const struct txn *t)
     return t->status == TXN_SUSPENDED || t->status == TXN_STOPPED ? t->suspended_from : t->status;
 }
 
-/* Of calls that go strictly one after the other, only one is under way.  Steps of a saga keep
- * their order in their statuses. */
+/* Of calls that go strictly one after the other, only one is under way. */
 static bool its_turn(const struct txn *t, uint32_t i, const struct branch_plan *plan)
 {
-    bool tries = txn_stands(t) == TXN_RUNNING;
-    bool at_once = tries ? t->order == TXN_PARALLEL : !txn_in_order(t);
-    return t->mode == TXN_MODE_SAGA || at_once || i == t->cursor || (!tries && phase_two_aside(t, plan));
+    return txn_get_kind(t)->branches->is_turn(t, i, plan);
 }
 
 /* A branch with its name kept over the writes that follow. */
@@ -132,26 +125,14 @@ void txn_stop(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_save(a, xid, t);
 }
 
-/* A process cannot go on before the call that it waits for. */
-static bool hurry_awaited_call(struct apply *a, struct assent_bytes xid, enum hurry_scope scope)
-{
-    const struct process_wait wait = process_find_wait(a->txn, a->wall, a->now_us, xid);
-    struct txn call;
-    return wait.kind == PROCESS_AWAITS_CALL && txn_load(a->txn, key_bytes(&wait.name), &call) &&
-           call.process.is_call && call.status != TXN_SUSPENDED && !txn_ended(call.status) &&
-           txn_hurry(a, key_bytes(&wait.name), &call, scope);
-}
-
 /* A call under way stays where it is: it must not be made twice at a time. */
 bool txn_hurry(struct apply *a, struct assent_bytes xid, struct txn *t, enum hurry_scope scope)
 {
     struct kept k;
-    const bool was_held = t->message.delayed;
+    const bool was_held = txn_holds_calls(t);
     bool has_failed = t->failures > 0;
-    if (t->process.is_process && hurry_awaited_call(a, xid, scope))
+    if (txn_get_kind(t)->actions->hurry(a, xid, t, scope))
         has_failed = true;
-    if (scope == HURRY_ALL)
-        delay_end(a, xid, t);
     if (t->whole_due_us != 0 && (scope == HURRY_ALL || has_failed) &&
         !work_called(a, t->whole_due_us, xid, txn_name_whole_call(t, &k.name)))
         txn_whole_due(a, xid, t, txn_get_whole_op(t), a->now_us);
@@ -184,7 +165,7 @@ bool txn_hurry(struct apply *a, struct assent_bytes xid, struct txn *t, enum hur
 
 void txn_asked_again(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    bool delayed = t->mode == TXN_MODE_MESSAGE && phase_two_due_us(t) > a->now_us;
+    bool delayed = txn_get_traits(t)->delivers && txn_find_due_us(t) > a->now_us;
     if (a->level >= 2 && !delayed)
         txn_hurry(a, xid, t, HURRY_ALL);
 }
@@ -192,41 +173,26 @@ void txn_asked_again(struct apply *a, struct assent_bytes xid, struct txn *t)
 enum sm_op txn_to_repeat(const struct txn *t, const struct branch_plan *plan, enum branch_status status)
 {
     if (status == BRANCH_FAILED && txn_stands(t) == TXN_RUNNING)
-        return t->mode == TXN_MODE_SAGA ? plan->forward : SM_OP_TRY;
+        return txn_get_traits(t)->runs_steps ? plan->forward : SM_OP_TRY;
     enum sm_op op = status == BRANCH_ACCEPTED ? SM_OP_ACTION : branch_under_way(status);
     bool back = op == SM_OP_CANCEL || op == SM_OP_COMPENSATE;
     /* On the way back an action may keep its status until it is its turn to be compensated. */
     return back == (txn_stands(t) == TXN_ROLLING_BACK) ? op : (enum sm_op)0;
 }
 
-/* Set the deadline and the calls of an undecided transaction as if it had not waited.  A
- * deadline that has passed meanwhile is none any more, save that of a message. */
-static void active_again(struct apply *a, struct assent_bytes xid, struct txn *t)
+void txn_resume_deadline(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     int64_t due_us = t->created_us + (int64_t)t->timeout_ms * 1000;
-    bool workflow = t->mode == TXN_MODE_WORKFLOW;
+    if (t->status != TXN_ACTIVE)
+        return;
     if (txn_has_whole_call(t)) {
-        if (workflow || due_us < a->now_us)
+        if (due_us < a->now_us)
             due_us = a->now_us;
-        if (workflow || t->timeout_ms > 0) /* of a message without a timeout nobody is asked */
-            txn_whole_due(a, xid, t, workflow ? SM_OP_CALLBACK : SM_OP_QUERY, due_us);
-    } else if (t->deadline_us > a->now_us || (t->mode == TXN_MODE_MESSAGE && t->deadline_us != 0)) {
+        if (t->timeout_ms > 0) /* of a message without a timeout nobody is asked */
+            txn_whole_due(a, xid, t, SM_OP_QUERY, due_us);
+    } else if (t->deadline_us > a->now_us) {
         timer_set(a->txn, t->deadline_us, TIMER_TXN, xid);
     }
-}
-
-/* Its branches may hold locks, so it gets a new timeout if its own has passed.  A saga holds none, and one that
- * an operator has repaired should not roll back. */
-static bool renew_deadline(struct apply *a, struct assent_bytes xid, struct txn *t)
-{
-    if (a->level < LEVEL_RENEWED_DEADLINES || !txn_two_phase(t->mode) ||
-        (t->restored && !delegate_is_open(t)) || t->deadline_us == 0 ||
-        (t->status != TXN_ACTIVE && t->status != TXN_RUNNING))
-        return false;
-    if (t->deadline_us <= a->now_us)
-        t->deadline_us = a->now_us + (int64_t)t->timeout_ms * 1000;
-    timer_set(a->txn, t->deadline_us, TIMER_TXN, xid);
-    return true;
 }
 
 static void branch_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
@@ -241,8 +207,8 @@ static void branch_again(struct apply *a, struct assent_bytes xid, const struct 
         return;
     }
     int64_t due_us = a->now_us;
-    if (t->status == TXN_COMMITTING && phase_two_due_us(t) > due_us)
-        due_us = phase_two_due_us(t); /* a message that is not to be delivered yet */
+    if (t->status == TXN_COMMITTING && txn_find_due_us(t) > due_us)
+        due_us = txn_find_due_us(t); /* a message that is not to be delivered yet */
     branch_move(&k->p, branch_doing(op));
     if (op == SM_OP_ACTION || a->level < LEVEL_RELEASE_0_6)
         k->p.action = (enum sm_outcome)0;
@@ -271,23 +237,10 @@ static void branch_skip(struct apply *a, struct assent_bytes xid, struct txn *t,
     branch_progress_put(a->txn, xid, i, t, &k->p);
 }
 
-/* Go on; branch `skipped` (t->branches: none) counts as done. */
-static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t skipped)
+bool txn_resume_branches(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t skipped)
 {
     struct kept k;
     enum sm_op op, skipped_op = (enum sm_op)0;
-    txn_move(t, t->suspended_from);
-    t->suspended_from = (enum txn_status)0;
-    if (t->two_phase.concluded) {
-        delegate_decide_commit(a, xid, t);
-        return;
-    }
-    if (t->status == TXN_RUNNING)
-        t->token = a->token;
-    if (t->mode == TXN_MODE_SAGA)
-        t->saga.retries = 0;
-    if (!renew_deadline(a, xid, t) && t->status == TXN_ACTIVE)
-        active_again(a, xid, t);
     for (uint32_t i = 0; i < t->branches && t->status != TXN_ACTIVE; i++) {
         kept_load(a, xid, t, i, &k);
         op = txn_to_repeat(t, &k.plan, k.p.status);
@@ -299,15 +252,18 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint3
             branch_again(a, xid, t, i, &k, op);
     }
     if (skipped_op != 0)
-        branch_done_next(a, xid, t, skipped, skipped_op);
-    else if (t->mode == TXN_MODE_SAGA &&
-             (t->status == TXN_RUNNING || (t->status == TXN_ROLLING_BACK && a->level >= LEVEL_BROKER_STEPS)))
-        saga_settle(a, xid, t); /* the last step was acknowledged meanwhile */
-    else if (phase_two_holds_confirms(t))
-        (void)phase_two_resume_confirms(a, xid, t); /* its descendants may have ended meanwhile */
-    else
-        (void)ordering_start(a, xid, t);
-    txn_save(a, xid, t);
+        txn_get_kind(t)->branches->go_on(a, xid, t, skipped, skipped_op);
+    return skipped_op == 0;
+}
+
+/* Go on; branch `skipped` (t->branches: none) counts as done. */
+static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t skipped)
+{
+    txn_move(t, t->suspended_from);
+    t->suspended_from = (enum txn_status)0;
+    if (t->status == TXN_RUNNING)
+        t->token = a->token;
+    txn_get_kind(t)->actions->resume(a, xid, t, skipped);
 }
 
 void txn_unsuspend(struct apply *a, struct assent_bytes xid, struct txn *t)
@@ -316,26 +272,12 @@ void txn_unsuspend(struct apply *a, struct assent_bytes xid, struct txn *t)
     go_on(a, xid, t, t->branches);
 }
 
-/* The operator knows that the sender's transaction has committed. */
-static void skip_query(struct apply *a, struct assent_bytes xid, struct txn *t)
+void txn_skip_query(struct txn *t)
 {
     if (t->status == TXN_SUSPENDED)
         txn_move(t, TXN_ACTIVE);
     t->suspended_from = (enum txn_status)0;
     t->failures = 0;
-    if (t->two_phase.delegated) {
-        t->two_phase.wants_rollback = false; /* the reason is the operator's by now */
-        delegate_decide_commit(a, xid, t);
-        return;
-    }
-    txn_decide(a, xid, t, TXN_COMMITTING);
-    txn_save(a, xid, t);
-}
-
-bool txn_may_skip_query(const struct txn *t)
-{
-    return (t->message.outbox && txn_stands(t) == TXN_ACTIVE) ||
-           (delegate_is_querying(t) && !t->process.is_call); /* only its row has the result */
 }
 
 bool txn_may_skip_branch(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan,
@@ -348,12 +290,9 @@ int txn_skip(struct apply *a, struct assent_bytes xid, struct txn *t, struct ass
 {
     struct kept k;
     uint32_t ordinal;
-    if (txn_may_skip_query(t) && bytes_equal(branch, bytes_of(SM_WHOLE))) {
-        skip_query(a, xid, t);
-        return ASSENT_OK;
-    }
-    if (process_is_undoing(t) && bytes_equal(branch, bytes_of(SM_WHOLE))) {
-        process_skip_undo(a, xid, t);
+    const struct txn_kind *kind = txn_get_kind(t);
+    if (kind->own_call->may_skip(t) && bytes_equal(branch, bytes_of(SM_WHOLE))) {
+        kind->own_call->skip(a, xid, t);
         return ASSENT_OK;
     }
     if (!branch_find(a->txn, xid, branch, &ordinal))
@@ -373,7 +312,7 @@ int txn_skip(struct apply *a, struct assent_bytes xid, struct txn *t, struct ass
     if (k.p.acknowledge_us != 0)
         branch_accept_end(a, xid, ordinal, &k.p);
     branch_skip(a, xid, t, ordinal, &k, op);
-    branch_done_next(a, xid, t, ordinal, op);
+    kind->branches->go_on(a, xid, t, ordinal, op);
     txn_save(a, xid, t);
     return ASSENT_OK;
 }

@@ -9,6 +9,19 @@
 #define REASON_UNSUBMITTED                                                                                   \
     "the message has no queryUrl and was not submitted in time: submit it or roll it back"
 
+/* What operators do: operator/operate.c. */
+enum act {
+    ACT_RETRY = 1,
+    ACT_SKIP,
+    ACT_FORCE,
+    ACT_PAUSE,
+    ACT_RESUME,
+    ACT_BACK,
+    ACT_CORRECT,
+    ACT_SETTLE,
+    ACT_NR
+};
+
 /* From ACTIVE, RUNNING, COMMITTING or ROLLING_BACK to SUSPENDED: nothing is due any
  * more.  Saves. */
 void txn_suspend(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
@@ -18,8 +31,7 @@ void txn_unsuspend(struct apply *a, struct assent_bytes xid, struct txn *t);
  * has not succeeded.  A refusal, and nothing changed: there is no such branch, or it is not its
  * turn.  Saves. */
 int txn_skip(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes branch);
-/* What txn_skip() accepts: the branch SM_WHOLE, and another one. */
-bool txn_may_skip_query(const struct txn *t);
+/* Does txn_skip() accept this branch? */
 bool txn_may_skip_branch(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan,
                          enum branch_status status);
 /* From any status but an end to STOPPED: nothing is due any more, nothing is taken
@@ -38,5 +50,16 @@ void txn_asked_again(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* The operation of a branch that has not succeeded and is to be called again; 0: the branch has
  * nothing to do. */
 enum sm_op txn_to_repeat(const struct txn *t, const struct branch_plan *plan, enum branch_status status);
+
+/* ---- for the kinds; these do not save ---- */
+
+/* Set the deadline or the query of an ACTIVE transaction as if it had not waited.  A deadline that has
+ * passed meanwhile is none any more. */
+void txn_resume_deadline(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* Make due what has not succeeded, but count branch `skipped` as done.  True: none was skipped, so the kind
+ * has to look for what has happened meanwhile. */
+bool txn_resume_branches(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t skipped);
+/* An operator knows that the local transaction has committed: make it ready for that decision. */
+void txn_skip_query(struct txn *t);
 
 #endif /* STATEMACHINE_SUSPEND_H */

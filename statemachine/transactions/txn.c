@@ -30,22 +30,15 @@
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
-#include "statemachine/transactions/caller/delegate.h"
-#include "statemachine/transactions/database.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/history.h"
-#include "statemachine/transactions/message/delay.h"
-#include "statemachine/transactions/message/ordering.h"
-#include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/result.h"
-#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/statistics.h"
 #include "statemachine/transactions/suspend.h"
-#include "statemachine/transactions/two_phase/phase_two.h"
-#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/txn.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
@@ -143,8 +136,8 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     assert(t->pending <= t->branches);
     assert(t->branches <= ASSENT_BRANCHES_MAX);
     assert(t->status == TXN_ACTIVE || t->status == TXN_SUSPENDED || t->token != 0);
-    if (txn_ended(t->status))
-        delay_end(a, xid, t);
+    const struct txn_decisions *decisions = txn_get_kind(t)->decisions;
+    decisions->prepare_save(a, xid, t);
     if (txn_ended(t->status) && t->stored != 0 && !txn_ended(t->stored))
         (void)unverified_flag_end(a, xid, t);
     txn_head_put(a->txn, xid, t);
@@ -153,10 +146,11 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_index_outcome(a->txn, xid, t, t->stored_outcome, t->outcome);
     if (txn_ended(t->status) && (t->stored != t->status || t->stored_outcome != t->outcome))
         archive_queue_txn(a, xid, t->finished_us, txn_count_archived_branches(t));
-    if (txn_ended(t->status) || txn_is_resting(t))
+    const bool is_resting = txn_is_resting(t);
+    if (txn_ended(t->status) || is_resting)
         move_log_change(a, xid);
-    process_index_resting(a->txn, xid, t, txn_is_resting(t));
-    t->process.was_resting = txn_is_resting(t);
+    txn_index_resting(a->txn, xid, t, is_resting);
+    t->was_resting = is_resting;
     const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
     freeze_follow(a, xid, t->stored, t->status, t->stored != t->status && nest_keeps_locks(a, xid, t));
@@ -166,17 +160,14 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
         statistics_move(a, xid, t, t->stored);
         txn_tell(a, xid, t);
     }
-    if (t->message.outbox && t->stored != t->status)
-        outbox_follow(a, xid, t);
-    if (t->message.ordering_key.size > 0)
-        ordering_follow(a, xid, t);
+    decisions->follow_save(a, xid, t);
     t->stored = t->status;
 }
 
 static uint32_t answer_pairs(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     return 13u + txn_incarnation_pairs(t) + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE) +
-           result_status_pairs(t) + ordering_count_pairs(a->txn, xid, t);
+           result_status_pairs(t) + txn_get_kind(t)->views->count_status_pairs(a->txn, xid, t);
 }
 
 static void write_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -200,7 +191,7 @@ static void write_answer(struct apply *a, struct assent_bytes xid, const struct 
     if (t->outcome != TXN_OUTCOME_NONE)
         codec_pair_cstr(a->out, "outcome", txn_outcome_name(t->outcome));
     result_show_status(a, xid, t);
-    ordering_show(a, xid, t);
+    txn_get_kind(t)->views->show_status(a, xid, t);
 }
 
 void txn_write_status(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t more)
@@ -273,26 +264,14 @@ void txn_decide(struct apply *a, struct assent_bytes xid, struct txn *t, enum tx
         timer_clear(a->txn, t->deadline_us, TIMER_TXN, xid);
     if (t->whole_due_us != 0)
         txn_whole_due(a, xid, t, (enum sm_op)0, 0);
-    if (t->two_phase.execute)
-        try_end(a, xid, t, to == TXN_ROLLING_BACK);
+    txn_get_kind(t)->decisions->end_first_phase(a, xid, t, to);
     txn_move(t, to);
     if (to == TXN_ROLLING_BACK && t->leaves_writes)
         txn_flag_left_writes(a, xid, t);
     t->token = a->token;
     t->decided_us = a->now_us;
     t->pending = to == TXN_COMMITTING ? t->confirmable : t->cancellable;
-    if (t->process.is_process)
-        return; /* process_settle() carries it out */
-    if (t->mode == TXN_MODE_MESSAGE && to == TXN_COMMITTING)
-        delay_begin(a, xid, t);
-    if (to == TXN_ROLLING_BACK && t->children > 0)
-        phase_two_await_children(a, xid, t);
-    else if (t->pending > 0 && ordering_is_behind(a->txn, xid, t))
-        t->waits_for = TXN_WAIT_ORDERING_KEY;
-    else if (t->pending == 0)
-        txn_finish(a, xid, t);
-    else if (!phase_two_hold_confirms(a, xid, t))
-        phase_two_begin(a, xid, t);
+    txn_get_kind(t)->decisions->carry_out(a, xid, t);
 }
 
 void txn_turn(struct apply *a, struct txn *t, enum txn_status to)
@@ -308,18 +287,6 @@ void txn_turn(struct apply *a, struct txn *t, enum txn_status to)
     t->reason.size = 0;
 }
 
-void txn_back_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
-{
-    assert(t->status == TXN_ROLLING_BACK && t->waits_for == TXN_WAIT_CHILDREN && t->open_children == 0);
-    t->waits_for = TXN_WAIT_NONE;
-    if (t->mode == TXN_MODE_SAGA)
-        saga_back_begin(a, xid, t);
-    else if (t->pending > 0)
-        phase_two_begin(a, xid, t);
-    else
-        txn_finish(a, xid, t);
-}
-
 void txn_vote(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     assert(t->open_children == 0);
@@ -331,14 +298,6 @@ void txn_vote(struct apply *a, struct assent_bytes xid, struct txn *t)
         timer_clear(a->txn, t->deadline_us, TIMER_TXN, xid);
     txn_move(t, TXN_PREPARING);
     t->token = a->token;
-}
-
-void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t)
-{
-    assert(t->pending > 0);
-    t->pending--;
-    if (t->pending == 0 && !(txn_is_waiting(t) && (t->two_phase.releases || t->two_phase.releases_at)))
-        txn_finish(a, xid, t);
 }
 
 int txn_calls_change(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t headers_at,
@@ -358,18 +317,6 @@ int txn_calls_change(struct apply *a, struct assent_bytes xid, struct txn *t, ui
     return ASSENT_OK;
 }
 
-/* Commit.  A transaction that is committing or committed answers as the first commit did. */
-/* Nobody but a database waits for the second phase. */
-static bool databases_only(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
-{
-    struct branch_plan plan;
-    uint32_t i = 0;
-    while (i < t->branches && branch_plan_load_head(store, xid, i, &plan) &&
-           (plan.url[SM_OP_CONFIRM].size == 0 || database_has(&plan)))
-        i++;
-    return t->mode == TXN_MODE_XA && i == t->branches;
-}
-
 static int refuse_commit(struct apply *a, const struct txn *t)
 {
     const size_t prefix = sizeof(SM_REASON_UNPREPARED) - 1;
@@ -380,6 +327,7 @@ static int refuse_commit(struct apply *a, const struct txn *t)
                   (int)t->reason.size, (const char *)t->reason.base);
 }
 
+/* Commit.  A transaction that is committing or committed answers as the first commit did. */
 int txn_commit(struct apply *a)
 {
     struct assent_bytes xid = arg_bytes(a->command, TXN_COMMIT_XID);
@@ -391,7 +339,7 @@ int txn_commit(struct apply *a)
     if (arg_bool(a->command, TXN_COMMIT_OVER, false) && seata_ended(a, xid, &t, TXN_COMMITTING))
         txn_save(a, xid, &t);
     enum txn_status stands = txn_stands(&t);
-    bool two_phase = txn_two_phase(t.mode);
+    bool two_phase = txn_get_traits(&t)->has_two_phases;
     if (arg_bool(a->command, TXN_COMMIT_KEEP, false) && (t.status != TXN_ACTIVE || !two_phase)) {
         if (two_phase && t.status == TXN_COMMITTING)
             txn_asked_again(a, xid, &t);
@@ -401,46 +349,18 @@ int txn_commit(struct apply *a)
     MARK_IF(COMMIT_AGAIN, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_ROLLING_BACK || stands == TXN_ROLLED_BACK)
         return refuse_commit(a, &t);
-    if (delegate_is_open(&t))
-        return delegate_refuse_decision(a, &t);
-    if (t.mode == TXN_MODE_SAGA)
-        return refuse(a, ASSENT_INVALID, "a saga commits when its last step is done");
-    if (t.mode == TXN_MODE_MESSAGE || t.mode == TXN_MODE_WORKFLOW)
-        return refuse(a, ASSENT_INVALID, "a message is submitted, a workflow is ended");
-    if (t.status == TXN_SUSPENDED && stands == TXN_ACTIVE)
-        return refuse(a, ASSENT_CONFLICT, "the transaction waits for an operator");
-    if (stands == TXN_RUNNING)
-        return refuse(a, ASSENT_INVALID, "the transaction commits when every try has succeeded");
-    if (t.status == TXN_ACTIVE && t.open_children > 0)
-        return refuse(a, ASSENT_CONFLICT, "%u nested transactions are undecided", t.open_children);
-    if (t.status == TXN_ACTIVE || (t.status == TXN_PREPARING && !nest_inside(a->txn, &t))) {
-        int rv = txn_calls_change(a, xid, &t, TXN_COMMIT_HEADERS, TXN_COMMIT_CALL_TIMEOUT_MS,
-                                  TXN_COMMIT_RETRY_BASE_MS);
-        if (rv != ASSENT_OK)
-            return rv;
-        if (arg_present(a->command, TXN_COMMIT_FINISH_MS) &&
-            (databases_only(a->txn, xid, &t) ||
-             (t.mode == TXN_MODE_XA && phase_two_may_hold_confirms(a, xid, &t))))
-            t.two_phase.finish_ms = arg_uint(a->command, TXN_COMMIT_FINISH_MS, 0);
-        if (arg_bool(a->command, TXN_COMMIT_OVER, false))
-            seata_over(a, xid, &t);
-        txn_vote(a, xid, &t);
-        txn_save(a, xid, &t);
-    }
-    return txn_answer(a, xid, &t);
+    const int rv = txn_get_kind(&t)->decisions->commit(a, xid, &t);
+    return rv == ASSENT_OK ? txn_answer(a, xid, &t) : rv;
 }
 
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
     doubt_clear(t); /* of a nested one: the transaction around it has been settled */
-    if (delegate_is_open(t) && a->level >= LEVEL_ANNOUNCED_QUERIES) {
-        delegate_request_rollback(a, xid, t, reason);
-        return;
-    }
-    if (t->mode == TXN_MODE_SAGA) {
-        saga_back(a, xid, t, reason);
-        return;
-    }
+    txn_get_kind(t)->decisions->roll_back(a, xid, t, reason);
+}
+
+void txn_decide_rollback(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
+{
     txn_because(a, t, reason);
     txn_decide(a, xid, t, TXN_ROLLING_BACK);
     txn_save(a, xid, t);
@@ -526,7 +446,7 @@ int txn_rollback(struct apply *a)
     struct assent_bytes xid = arg_bytes(a->command, TXN_ROLLBACK_XID);
     struct txn t;
     enum txn_outcome outcome;
-    const int rv = take_reported_outcome(a, &outcome);
+    int rv = take_reported_outcome(a, &outcome);
     if (rv != ASSENT_OK)
         return rv;
     if (!txn_load(a->txn, xid, &t))
@@ -536,28 +456,20 @@ int txn_rollback(struct apply *a)
     if (arg_bool(a->command, TXN_ROLLBACK_OVER, false) && seata_ended(a, xid, &t, TXN_ROLLING_BACK))
         txn_save(a, xid, &t);
     enum txn_status stands = txn_stands(&t);
-    if (t.message.outbox && stands == TXN_ACTIVE && t.status != TXN_STOPPED)
-        return refuse(a, ASSENT_CONFLICT,
-                      "the sender's database decides this message: submit it to have it queried");
-    bool turns = stands == TXN_ACTIVE && t.mode != TXN_MODE_SAGA && t.mode != TXN_MODE_WORKFLOW;
+    const struct txn_kind *kind = txn_get_kind(&t);
+    bool turns = stands == TXN_ACTIVE && kind->traits->can_abort;
     if (arg_bool(a->command, TXN_ROLLBACK_KEEP, false) && !turns) {
-        if (t.status == TXN_ROLLING_BACK && txn_two_phase(t.mode))
+        if (t.status == TXN_ROLLING_BACK && kind->traits->has_two_phases)
             txn_asked_again(a, xid, &t);
         return txn_answer(a, xid, &t);
     }
     /* for the one around it */
-    bool waits = stands == TXN_PREPARING && !delegate_is_open(&t) && nest_inside(a->txn, &t);
+    bool waits = stands == TXN_PREPARING && !txn_awaits_caller(&t) && nest_inside(a->txn, &t);
     MARK_IF(ROLLBACK_TOO_LATE, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED || waits)
         return txn_decided(a, &t);
-    const struct assent_bytes row = arg_bytes(a->command, TXN_ROLLBACK_CALLER_BRANCH);
-    const bool is_proven = delegate_is_open(&t) && delegate_names_row(a->txn, xid, &t, row);
-    if (t.two_phase.concluded || (delegate_is_querying(&t) && !is_proven && !t.two_phase.wants_rollback))
-        return delegate_refuse_decision(a, &t);
-    if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
-        return refuse(a, ASSENT_INVALID,
-                      t.process.is_process ? "a process is cancelled with /process/cancel"
-                                           : "a workflow is ended by who runs it");
+    if ((rv = kind->decisions->check_rollback(a, xid, &t)) != ASSENT_OK)
+        return rv;
     txn_flag(a, xid, &t, outcome, arg_bytes(a->command, TXN_ROLLBACK_REASON));
     if (PLANTED(ANSWER_BEFORE_SAVE) && stands == TXN_ACTIVE)
         t.status = TXN_ROLLING_BACK;
@@ -566,10 +478,7 @@ int txn_rollback(struct apply *a)
         t.asked = true;
         if (arg_bool(a->command, TXN_ROLLBACK_OVER, false))
             seata_over(a, xid, &t);
-        if (is_proven)
-            delegate_decide_rollback(a, xid, &t, reason);
-        else
-            txn_back(a, xid, &t, reason);
+        kind->decisions->take_rollback(a, xid, &t, reason);
     }
     history_store_failure(a, xid, arg_bytes(a->command, TXN_ROLLBACK_FAILED_BRANCH),
                           arg_bytes(a->command, TXN_ROLLBACK_FAILURE));
@@ -587,32 +496,24 @@ void txn_timer(struct apply *a, struct assent_bytes id)
     struct store_key xid;
     key_init(&xid);
     key_tail(&xid, id);
-    if (t.restored && !delegate_is_open(&t)) {
+    if (t.restored && !txn_awaits_caller(&t)) {
         doubt_raise(a, key_bytes(&xid), &t);
-        return;
-    }
-    if (t.mode == TXN_MODE_MESSAGE && t.style != SM_STYLE_DTM && a->level >= LEVEL_RELEASE_0_6) {
-        txn_suspend(a, key_bytes(&xid), &t, bytes_of(REASON_UNSUBMITTED));
-        return;
-    }
-    if (t.mode == TXN_MODE_MESSAGE) { /* DTM sends one that has nobody to ask */
-        MARK(DEADLINE_SENDS);
-        txn_decide(a, key_bytes(&xid), &t, TXN_COMMITTING);
-        txn_save(a, key_bytes(&xid), &t);
         return;
     }
     char reason[64] = "timeout";
     if (t.style == SM_STYLE_DTM)
         snprintf(reason, sizeof(reason), "Timeout after %llu seconds",
                  (unsigned long long)(t.timeout_ms / 1000));
-    MARK_IF(DEADLINE_TURNS_SAGA, t.mode == TXN_MODE_SAGA && t.status == TXN_RUNNING);
-    MARK_IF(DEADLINE_DECIDES, t.mode != TXN_MODE_SAGA);
-    if (t.mode == TXN_MODE_SAGA && t.status == TXN_RUNNING)
-        saga_failed(a, key_bytes(&xid), &t, bytes_of(reason));
-    else if (PLANTED(DEADLINE_COMMITS) && t.status == TXN_ACTIVE)
-        txn_vote(a, key_bytes(&xid), &t);
+    txn_get_kind(&t)->decisions->time_out(a, key_bytes(&xid), &t, bytes_of(reason));
+}
+
+void txn_time_out(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
+{
+    MARK(DEADLINE_DECIDES);
+    if (PLANTED(DEADLINE_COMMITS) && t->status == TXN_ACTIVE)
+        txn_vote(a, xid, t);
     else
-        txn_back(a, key_bytes(&xid), &t, bytes_of(reason));
+        txn_back(a, xid, t, reason);
 }
 
 /* The retention of a finished transaction has passed: its branches go first, a bounded number

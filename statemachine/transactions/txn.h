@@ -1,10 +1,8 @@
 /* A global transaction as it is stored: its head, the rows beside it, and the moves it may
  * make.  Private to statemachine/.
  *
- * Each mode has a file with its drawing: TCC, XA and AT txn.c (two_phase.c when the coordinator
- * calls the tries), sagas saga.c, messages message.c, workflows workflow.c, processes process/.  What is common to
- * them: suspend.c (waiting for an operator), doubt.h (after a restore) and nest.h (one inside
- * another).
+ * Each kind has a folder with its drawing (kind.h); that of TCC, XA and AT is in txn.c.  What is common to
+ * them: suspend.c (waiting for an operator), doubt.h (after a restore) and nest.h (one inside another).
  *
  * What holds in each status
  *   ACTIVE         undecided: no token, nothing pending.  The timer of the deadline is set if
@@ -64,10 +62,6 @@ enum txn_outcome {
 const char *txn_outcome_name(enum txn_outcome outcome); /* "" for TXN_OUTCOME_NONE */
 const char *txn_mode_name(enum txn_mode mode);
 
-/* Is it one with branches that are confirmed or cancelled?  All these modes work alike; a
- * registered database is called in another way in AT (database.h). */
-#define txn_two_phase(mode) ((mode) == TXN_MODE_TCC || (mode) == TXN_MODE_XA || (mode) == TXN_MODE_AT)
-
 /* 0: no such name. */
 enum txn_status txn_status_by_name(struct assent_bytes name);
 enum txn_mode txn_mode_by_name(struct assent_bytes name);
@@ -109,11 +103,9 @@ enum txn_wait {
 
 /* Of TCC, XA and AT. */
 struct txn_phases {
-    bool execute;           /* the coordinator calls the tries */
     bool delegated;         /* the caller's database decides, and has a query: delegate.h */
     bool wants_rollback;    /* it waits for the caller's row only to roll back, and has that reason */
     bool concluded;         /* that row has committed, but the commit has to wait */
-    bool orders_confirms;   /* those of its steps run one at a time: step.h */
     bool releases;          /* its prepared branches are called although it waits */
     bool releases_at;       /* and so are its AT branches */
     uint32_t held_confirms; /* the pending calls that TXN_WAIT_TREE holds back */
@@ -156,7 +148,6 @@ struct txn_process {
     bool is_call;     /* its parent is a process */
     bool has_voted;   /* of a call: its caller's row has committed */
     bool is_pinned;   /* of a call: it has voted with locks or nested transactions, which cannot move */
-    bool was_resting; /* private: txn_is_resting() of the stored head */
 };
 
 /* The head, decoded.  The texts point into `raw`. */
@@ -190,6 +181,9 @@ struct txn {
     bool has_sender_key;      /* which signs its HTTP calls: sender_key.h */
     bool keeps_results;       /* a branch has keepResult */
     bool steps;               /* it owns declared steps, or one was registered through it: step.h */
+    bool orders_confirms;     /* those of its steps run one at a time */
+    bool execute;             /* the coordinator calls its tries */
+    bool was_resting;         /* private: txn_is_resting() of the stored head */
     bool default_owner;       /* `owner` is the application that sent the begin, which named none */
     bool leaves_writes;       /* a try has written a table without transactions, which no rollback undoes */
     bool asked;               /* to roll back, by the application: nothing went wrong */
@@ -201,7 +195,7 @@ struct txn {
     int64_t whole_due_us;           /* of the call of the transaction as a whole; 0: none is due */
     uint32_t whole_attempts;
     uint32_t cursor; /* the branch under way, if tries, second phase or deliveries go in order */
-    /* Those of other modes are zero. */
+    /* Only the kinds read these parts, and those of other modes are zero. */
     struct txn_phases two_phase;
     struct txn_saga saga;
     struct txn_message message;
@@ -227,6 +221,12 @@ void txn_rows_remove(struct store_txn *store, struct assent_bytes xid, const str
 /* The row of a head.  `room` has the size of `raw`. */
 struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size);
 void txn_decode(struct txn *t, struct assent_bytes value);
+/* Has it been given a query, or a callback that goes on with it (whole.h)? */
+bool txn_has_whole_call(const struct txn *t);
+/* For row_try(): do the flags and the ordering key of a head from another cluster fit its mode? */
+void txn_check_flags(const struct txn *t);
+/* Of the numbers that its begin gives, for the digest that outlives them (shrink.h). */
+uint64_t txn_hash_options(const struct txn *t);
 /* The xid, if this key of STORE_TXNS is that of a head; else empty. */
 struct assent_bytes txn_find_head(struct assent_bytes key);
 
@@ -260,8 +260,6 @@ void txn_tell(struct apply *a, struct assent_bytes xid, const struct txn *t);
 
 /* Move, asserted against the table. */
 void txn_move(struct txn *t, enum txn_status to);
-/* One call succeeded: the last one finishes the transaction.  Does not save. */
-void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Give it a reason; copies what fits. */
 void txn_because(const struct apply *a, struct txn *t, struct assent_bytes reason);
 /* The event of an outcome that no call has reported. */
@@ -278,8 +276,10 @@ struct assent_bytes txn_cut_error(const struct apply *a, struct assent_bytes err
 /* Turn back what was not decided, for a reason: what is going forward, or waits for an operator
  * on that way.  If the caller's row decides, it only asks for that row (delegate.h).  Saves. */
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
-/* Its children are back: its own calls begin.  Does not save. */
-void txn_back_begin(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* What that is for a kind that only has to decide.  Saves. */
+void txn_decide_rollback(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
+/* And what its deadline does.  Saves. */
+void txn_time_out(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);
 /* Everything of it agrees: COMMITTING, or PREPARING when it is nested.  Does not save. */
 void txn_vote(struct apply *a, struct assent_bytes xid, struct txn *t);
 
@@ -305,29 +305,9 @@ static inline struct assent_bytes txn_get_given_owner(const struct txn *t)
     return t->default_owner ? (struct assent_bytes){NULL, 0} : t->owner;
 }
 
-/* Is there a URL for a call of the transaction as a whole (whole.h)? */
-static inline bool txn_has_whole_call(const struct txn *t)
-{
-    return t->two_phase.delegated || t->message.has_query || t->workflow.has_callback;
-}
-
-/* Is it unfinished, but able to move to another cluster as it is? */
-static inline bool txn_is_resting(const struct txn *t)
-{
-    const bool is_standing_call = t->process.has_voted && !t->process.is_pinned && t->status == TXN_PREPARING;
-    return t->outcome == TXN_OUTCOME_NONE &&
-           (is_standing_call || (t->process.is_process && t->status == TXN_ACTIVE));
-}
-
 static inline bool txn_is_waiting(const struct txn *t)
 {
     return t->waits_for != TXN_WAIT_NONE;
-}
-
-/* The branches that get rows of their own in the archive.  The steps of a workflow are part of its record. */
-static inline uint32_t txn_count_archived_branches(const struct txn *t)
-{
-    return t->mode == TXN_MODE_WORKFLOW ? 0 : t->branches;
 }
 
 /* The status a suspended or stopped transaction was in; that of any other. */
@@ -338,7 +318,7 @@ static inline bool txn_in_order(const struct txn *t)
 {
     return t->order == TXN_FORWARD || t->order == TXN_REVERSE || t->order == TXN_REGISTERED ||
            (t->steps && txn_stands(t) == TXN_ROLLING_BACK) ||
-           (t->two_phase.orders_confirms && txn_stands(t) == TXN_COMMITTING);
+           (t->orders_confirms && txn_stands(t) == TXN_COMMITTING);
 }
 
 /* ---- answers: txn.c, txn_query.c ---- */
@@ -353,6 +333,10 @@ int txn_answer_begin(struct apply *a, struct assent_bytes xid, const struct txn 
 /* As txn_answer_begin(); the caller writes `more` further pairs. */
 void txn_answer_open(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created,
                      uint32_t more);
+
+/* The pairs `queryUrl`, `nextQueryUs` and `queries`. */
+constexpr uint32_t TXN_QUERY_PAIRS = 3;
+void txn_show_query(struct apply *a, struct assent_bytes xid, const struct txn *t);
 
 /* Refusals everybody gives. */
 int txn_not_found(struct apply *a, struct assent_bytes xid);

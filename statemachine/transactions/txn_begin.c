@@ -1,21 +1,15 @@
 /* Begin: what a command asks for, checked and written; the parts that every mode's first
- * command shares, and the begin of TCC, XA and AT with their branches. */
+ * command shares. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/codec/values.h"
-#include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/store/shortcuts.h"
-#include "statemachine/transactions/database.h"
-#include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/on_demand.h"
-#include "statemachine/transactions/result.h"
-#include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/sender_key.h"
 #include "statemachine/transactions/shrink.h"
-#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/txn_incarnation.h"
 
@@ -54,16 +48,6 @@ int branch_options_parse(struct apply *a, const struct codec_node *args, uint32_
     return ASSENT_OK;
 }
 
-/* The command that begins a TCC begins the other modes with branches too. */
-static int mode_check(struct apply *a, enum txn_mode mode, enum txn_mode absent)
-{
-    if (absent != TXN_MODE_TCC)
-        return mode == absent ? ASSENT_OK : refuse(a, ASSENT_INVALID, "mode: %s", txn_mode_name(absent));
-    if (txn_two_phase(mode) && (mode != TXN_MODE_AT || a->level >= 3))
-        return ASSENT_OK;
-    return refuse(a, ASSENT_INVALID, a->level >= 3 ? "mode: TCC, XA or AT" : "mode: TCC or XA");
-}
-
 int txn_parse(struct apply *a, struct txn *t, enum txn_mode absent, uint32_t options)
 {
     const struct command *c = a->command;
@@ -74,15 +58,16 @@ int txn_parse(struct apply *a, struct txn *t, enum txn_mode absent, uint32_t opt
     t->created_us = a->now_us;
     if (mode.size > 0)
         t->mode = txn_mode_by_name(mode);
-    int rv = mode_check(a, t->mode, absent);
-    if (rv == ASSENT_OK)
-        rv = options_parse(a, t, options);
+    const bool has_two_phases = txn_get_mode_kind(absent)->traits->has_two_phases;
+    if (t->mode != absent && !has_two_phases) /* those have checked their several modes */
+        return refuse(a, ASSENT_INVALID, "mode: %s", txn_mode_name(absent));
+    int rv = options_parse(a, t, options);
     if (rv != ASSENT_OK)
         return rv;
-    if (t->parent.size > 0 && (t->mode == TXN_MODE_MESSAGE || t->mode == TXN_MODE_WORKFLOW))
+    if (t->parent.size > 0 && !txn_can_nest(t))
         return refuse(a, ASSENT_INVALID, "parent: a %s stands in no other transaction",
                       txn_mode_name(t->mode));
-    t->timeout_ms = arg_uint(c, TXN_BEGIN_TIMEOUT_MS, txn_two_phase(t->mode) ? TXN_TIMEOUT_MS_DEFAULT : 0);
+    t->timeout_ms = arg_uint(c, TXN_BEGIN_TIMEOUT_MS, has_two_phases ? TXN_TIMEOUT_MS_DEFAULT : 0);
     if (t->timeout_ms > TXN_TIMEOUT_MS_MAX)
         return refuse(a, ASSENT_INVALID, "timeoutMs: at most 30 days, or 0 for never");
     rv = retry_parse(a, c->args, RETRY_OF_TXN(options), &retry_default, &t->retry);
@@ -146,56 +131,6 @@ int txn_names_check(struct apply *a, const struct branch_plan *plans, uint32_t n
     return rv;
 }
 
-/* A database does nothing by itself: somebody must try. */
-static int try_check(struct apply *a, const struct branch_plan *p)
-{
-    if (!database_has(p) || p->url[SM_OP_TRY].size > 0)
-        return ASSENT_OK;
-    return refuse(a, ASSENT_INVALID, "branch %.*s: a database is tried by statements or by a tryUrl",
-                  (int)p->name.size, (const char *)p->name.base);
-}
-
-/* A client of Seata begins it. */
-static int seata_begin(struct apply *a, struct txn *t)
-{
-    t->style = SM_STYLE_SEATA;
-    t->order = TXN_REGISTERED;
-    return retry_parse(a, a->command->args, RETRY_OF_TXN(TXN_BEGIN_OPTIONS), &seata_retry, &t->retry);
-}
-
-/* The head and the branches of a begin, checked without the state; `*plans` is the caller's to
- * free also after a refusal. */
-static int begin_parse(struct apply *a, struct txn *t, uint32_t *n, struct branch_plan **plans)
-{
-    const struct codec_node *list = codec_at(a->command->args, TXN_BEGIN_BRANCHES);
-    *n = codec_size(list);
-    *plans = NULL;
-    int rv = txn_parse(a, t, TXN_MODE_TCC, TXN_BEGIN_OPTIONS);
-    t->two_phase.execute = arg_bool(a->command, TXN_BEGIN_EXECUTE, false);
-    if (rv == ASSENT_OK && arg_bool(a->command, TXN_BEGIN_SEATA, false))
-        rv = seata_begin(a, t);
-    if (rv != ASSENT_OK || *n == 0)
-        return rv;
-    if (*n > ASSENT_BRANCHES_MAX)
-        return refuse(a, ASSENT_LIMIT, "more than %d branches", ASSENT_BRANCHES_MAX);
-    *plans = calloc(*n, sizeof(**plans));
-    assert(*plans != NULL);
-    bool ordered = arg_bytes(a->command, TXN_BEGIN_OPTIONS + OPTION_ORDER).size > 0;
-    uint32_t *order = t->two_phase.execute && !ordered ? database_order(list) : NULL;
-    if (order != NULL)
-        t->order = TXN_TRIES;
-    for (uint32_t i = 0; i < *n && rv == ASSENT_OK; i++) {
-        const struct codec_node *branch = codec_at(list, order != NULL ? order[i] : i);
-        rv = branch_parse(a, branch, TXN_BRANCH_BRANCH, t->mode, &(*plans)[i]);
-        if (rv == ASSENT_OK && t->two_phase.execute)
-            rv = try_check(a, &(*plans)[i]);
-    }
-    free(order);
-    if (rv == ASSENT_OK)
-        rv = txn_names_check(a, *plans, *n);
-    return rv == ASSENT_OK ? result_check_sources(a, t, *plans, *n) : rv;
-}
-
 /* Are calls made in the same way?  Before feature level 2 only the times of the retries were compared. */
 static bool calls_same(struct apply *a, struct assent_bytes xid, const struct txn *there, const struct txn *t,
                        uint32_t options)
@@ -213,24 +148,12 @@ bool txn_head_same(struct apply *a, struct assent_bytes xid, const struct txn *t
 {
     if (there->mode != t->mode || there->timeout_ms != t->timeout_ms ||
         !calls_same(a, xid, there, t, options) || there->custom != t->custom || there->order != t->order ||
-        there->two_phase.execute != t->two_phase.execute || !bytes_equal(there->parent, t->parent) ||
+        there->execute != t->execute || !bytes_equal(there->parent, t->parent) ||
         !bytes_equal(there->business_type, t->business_type) ||
         !bytes_equal(there->business_key, t->business_key) ||
         !bytes_equal(txn_get_given_owner(there), txn_get_given_owner(t)))
         return false;
     return !t->custom || bytes_equal(txn_custom(a->txn, xid), arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
-}
-
-int txn_begin_check(struct apply *a)
-{
-    struct txn t;
-    struct branch_plan *plans;
-    uint32_t n;
-    int rv = begin_parse(a, &t, &n, &plans);
-    if (rv == ASSENT_OK)
-        rv = database_check_all(a, arg_bytes(a->command, TXN_BEGIN_XID), &t, plans, n);
-    free(plans);
-    return rv;
 }
 
 /* A child can outlive its parent's retention, after which another transaction may take the parent's xid. */
@@ -255,17 +178,6 @@ bool txn_same(struct apply *a, struct assent_bytes xid, const struct txn *there,
     for (uint32_t i = 0; i < n; i++)
         txn_digest_branch(&digest, &plans[i]);
     return txn_match_digest(a->txn, xid, there, &digest, false);
-}
-
-bool txn_begin_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
-{
-    struct txn t;
-    struct branch_plan *plans;
-    uint32_t n;
-    const bool differs = begin_parse(a, &t, &n, &plans) != ASSENT_OK ||
-                         !txn_same(a, xid, there, &t, plans, n, TXN_BEGIN_OPTIONS);
-    free(plans);
-    return differs;
 }
 
 void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const struct branch_plan *plans,
@@ -299,155 +211,4 @@ struct assent_bytes txn_xid(struct apply *a, char made[TXN_MADE_BYTES])
         snprintf(made + size, TXN_MADE_BYTES - (size_t)size, "%08x0000%020llx",
                  (unsigned)(a->cluster_tag & UINT32_MAX), (unsigned long long)a->position);
     return bytes_of(made);
-}
-
-/* Who prepares its branches itself learns their names, of the first ones. */
-#define PREPARED_IDS_MAX 100u
-
-static int begin_answer(struct apply *a, struct assent_bytes xid, const struct txn *t,
-                        const struct branch_plan *plans, uint32_t n, bool created)
-{
-    uint32_t ids = 0;
-    for (uint32_t i = 0; i < n && ids < PREPARED_IDS_MAX; i++)
-        ids += !t->two_phase.execute && database_has(&plans[i]);
-    txn_answer_open(a, xid, t, created, ids > 0);
-    if (ids == 0)
-        return ASSENT_OK;
-    codec_cstr(a->out, "preparedIds");
-    codec_map(a->out, ids);
-    for (uint32_t i = 0; ids > 0; i++) {
-        if (!database_has(&plans[i]))
-            continue;
-        codec_text(a->out, plans[i].name);
-        database_put_id(a, xid, t, plans[i].name);
-        ids--;
-    }
-    return ASSENT_OK;
-}
-
-static int begin_write(struct apply *a, struct assent_bytes xid, struct txn *t, struct branch_plan *plans,
-                       uint32_t n)
-{
-    const struct assent_bytes unbegun = on_demand_find_xid(a);
-    const bool begins_parent = unbegun.size > 0 && !bytes_equal(unbegun, xid);
-    int rv = begins_parent ? on_demand_check(a, unbegun) : nest_check(a, t);
-    if (rv == ASSENT_OK)
-        rv = database_check_all(a, xid, t, plans, n);
-    if (rv != ASSENT_OK)
-        return rv;
-    if (begins_parent)
-        on_demand_begin(a, unbegun, t);
-    if (t->two_phase.execute) {
-        t->status = TXN_RUNNING;
-        t->token = a->token;
-    }
-    database_arrange(a, t, plans, n);
-    txn_write(a, xid, t, plans, n, TXN_BEGIN_OPTIONS);
-    nest_join(a, xid, t);
-    if (t->two_phase.execute)
-        try_begin(a, xid, t);
-    txn_save(a, xid, t);
-    return begin_answer(a, xid, t, plans, n, true);
-}
-
-/* Begin.  Without an xid one is made: the cluster's draw and the position, 16 hexadecimal
- * digits each, which fits the gtrid of XA.  Before there is a draw: cluster tag (8), 0000,
- * position (20).  With an xid that is there: the
- * same answer if the content is the same, EXISTS otherwise. */
-int txn_begin(struct apply *a)
-{
-    char made[TXN_MADE_BYTES];
-    struct assent_bytes xid = txn_xid(a, made);
-    struct txn t, there;
-    struct branch_plan *plans;
-    uint32_t n;
-    int rv = begin_parse(a, &t, &n, &plans);
-    if (rv == ASSENT_OK) {
-        if (!txn_load(a->txn, xid, &there))
-            rv = begin_write(a, xid, &t, plans, n);
-        else if (arg_bool(a->command, TXN_BEGIN_OPTIONS + OPTION_KEEP, false))
-            txn_answer_begin(a, xid, &there, false);
-        else if (txn_same(a, xid, &there, &t, plans, n, TXN_BEGIN_OPTIONS))
-            begin_answer(a, xid, &there, plans, n, false);
-        else
-            rv = txn_exists(a, xid, &there);
-    }
-    free(plans);
-    return rv;
-}
-
-static int branch_answer(struct apply *a, struct assent_bytes xid, const struct txn *t,
-                         const struct branch_plan *plan)
-{
-    codec_map(a->out, 4 + database_has(plan));
-    codec_pair_text(a->out, "xid", scoped_name(xid, NULL));
-    codec_pair_text(a->out, "branch", plan->name);
-    codec_pair_cstr(a->out, "status", txn_status_name(t->status));
-    codec_pair_uint(a->out, "branchCount", t->branches);
-    if (database_has(plan)) {
-        codec_cstr(a->out, "preparedId");
-        database_put_id(a, xid, t, plan->name);
-    }
-    return ASSENT_OK;
-}
-
-bool txn_branch_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
-{
-    struct branch_plan plan;
-    uint32_t ordinal;
-    return branch_parse(a, a->command->args, 0, there->mode, &plan) != ASSENT_OK ||
-           (branch_find(a->txn, xid, plan.name, &ordinal) && !branch_same(a, xid, there, ordinal, &plan));
-}
-
-/* Register one more branch.  Idempotent by name and content. */
-int txn_branch(struct apply *a)
-{
-    struct assent_bytes xid = arg_bytes(a->command, TXN_BRANCH_XID);
-    struct txn t;
-    struct branch_plan plan;
-    struct seata_url url;
-    struct rows rows;
-    uint32_t ordinal;
-    if (!txn_load(a->txn, xid, &t))
-        return txn_not_found(a, xid);
-    int rv = branch_parse(a, a->command->args, 0, t.mode, &plan);
-    if (rv != ASSENT_OK)
-        return rv;
-    if (t.two_phase.execute && t.status == TXN_RUNNING && a->level >= 2)
-        return refuse(a, ASSENT_CONFLICT, "its begin said execute, and named every branch");
-    if (seata_step_late(&t, &plan))
-        return branch_answer(a, xid, &t, &plan);
-    if (t.status != TXN_ACTIVE)
-        return txn_decided(a, &t);
-    if (!txn_two_phase(t.mode))
-        return refuse(a, ASSENT_INVALID, "a %s takes no branches", txn_mode_name(t.mode));
-    bool there = branch_find(a->txn, xid, plan.name, &ordinal);
-    if (there && !txn_is_original(a, &t) && !branch_same(a, xid, &t, ordinal, &plan))
-        return refuse(a, ASSENT_BRANCH_EXISTS, "branch %.*s is there with other content", (int)plan.name.size,
-                      (const char *)plan.name.base);
-    if (!there && t.branches == ASSENT_BRANCHES_MAX)
-        return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
-    if (t.two_phase.delegated && database_has(&plan))
-        return refuse(
-            a, ASSENT_INVALID,
-            "the caller's database cannot decide a transaction that has an XA or AT branch of its own");
-    if (!there && (rv = database_check(a, xid, &t, &plan)) != ASSENT_OK)
-        return rv;
-    if (!there && (rv = result_check_registered(a, xid, &plan)) != ASSENT_OK)
-        return rv;
-    const bool locks = (!there || a->level >= LEVEL_MANY_ROWS) && seata_rows(a, &plan, &url, &rows);
-    if (locks)
-        rv = rows_check(a, xid, &rows, arg_bool(a->command, TXN_BRANCH_FAIL_FAST, false));
-    MARK_IF(ROW_HELD, rv == ASSENT_FROZEN);
-    MARK_IF(ROW_HINDERS, rv == ASSENT_DEADLOCK);
-    if (rv != ASSENT_OK)
-        return rv;
-    if (locks)
-        rows_take(a, xid, &rows, there ? ordinal : t.branches);
-    if (!there) {
-        seata_step(a->txn, xid, &t, &plan);
-        branch_add(a, xid, &t, &plan);
-        txn_save(a, xid, &t);
-    }
-    return branch_answer(a, xid, &t, &plan);
 }

@@ -1,6 +1,7 @@
 /* A transaction's rows in the store: the head, rewritten at each step, and the rows beside it,
  * written once.  The keys are in txn.h. */
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/txn.h"
 
 enum {
@@ -101,11 +102,38 @@ static void decode_overlaid(struct txn *t, const struct overlaid *stored)
 
 /* ---- parts of the head ---- */
 
+bool txn_has_whole_call(const struct txn *t)
+{
+    return t->two_phase.delegated || t->message.has_query || t->workflow.has_callback;
+}
+
+void txn_check_flags(const struct txn *t)
+{
+    const struct assent_bytes key = t->message.ordering_key;
+    row_require(!t->process.is_process || t->mode == TXN_MODE_WORKFLOW);
+    row_require(t->process.is_call ? t->mode == TXN_MODE_TCC : !t->process.has_voted);
+    row_require(key.size == 0 || (t->mode == TXN_MODE_MESSAGE && key.size <= ASSENT_NAME_BYTES_MAX &&
+                                  memchr(key.base, 0, key.size) == NULL));
+}
+
+uint64_t txn_hash_options(const struct txn *t)
+{
+    const uint64_t numbers[] = {t->mode,          t->timeout_ms,      t->order,      t->execute,
+                                t->protocol,      t->call_timeout_ms, t->saga.concurrent, t->saga.edges,
+                                t->saga.on_failure, t->saga.retry_limit};
+    uint64_t hash = 0;
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        const uint64_t bytes = htobe64(numbers[i]);
+        hash = store_hash((struct assent_bytes){(const uint8_t *)&bytes, sizeof bytes}, hash);
+    }
+    return hash;
+}
+
 static uint8_t head_flags(const struct txn *t)
 {
     return (uint8_t)((t->custom ? TXN_HAS_CUSTOM : 0) | (t->headers ? TXN_HAS_HEADERS : 0) |
                      (txn_has_whole_call(t) ? TXN_HAS_CALLBACK : 0) |
-                     (t->two_phase.execute ? TXN_IS_EXECUTED : 0) |
+                     (t->execute ? TXN_IS_EXECUTED : 0) |
                      (t->workflow.has_result ? TXN_HAS_RESULT : 0) | (t->saga.held ? TXN_IS_HELD : 0) |
                      (txn_is_waiting(t) ? TXN_WAITS : 0) | (t->asked ? TXN_IS_ASKED : 0));
 }
@@ -191,7 +219,7 @@ static void encode_shrunk(struct row_writer *w, const struct txn *t)
     row_put_u8(w, (uint8_t)t->style);
     row_put_u8(w,
                (uint8_t)(encode_tail_flags(t) | (t->incarnation.token != 0 ? SHRUNK_HAS_INCARNATION : 0) |
-                         (t->asked ? SHRUNK_IS_ASKED : 0) | (t->two_phase.execute ? SHRUNK_IS_EXECUTED : 0) |
+                         (t->asked ? SHRUNK_IS_ASKED : 0) | (t->execute ? SHRUNK_IS_EXECUTED : 0) |
                          (t->deadline_us != 0 ? SHRUNK_HAS_DEADLINE : 0) |
                          (t->message.no_topics ? SHRUNK_HAS_NO_TOPICS : 0)));
     row_put_u32(w, t->head_digest);
@@ -230,7 +258,7 @@ static void decode_shrunk(struct assent_bytes r, struct txn *t)
     const uint8_t flags = row_take_u8(&r);
     decode_tail_flags(t, flags);
     t->asked = (flags & SHRUNK_IS_ASKED) != 0;
-    t->two_phase.execute = (flags & SHRUNK_IS_EXECUTED) != 0;
+    t->execute = (flags & SHRUNK_IS_EXECUTED) != 0;
     t->message.no_topics = (flags & SHRUNK_HAS_NO_TOPICS) != 0;
     t->head_digest = row_take_u32(&r);
     t->plans_digest = row_take_u32(&r);
@@ -305,7 +333,7 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
     const uint8_t flags =
         (uint8_t)(encode_tail_flags(t) | (t->message.ordering_key.size > 0 ? TXN_HAS_ORDERING_KEY : 0) |
                   (t->message.outbox ? TXN_IS_OUTBOX : 0) | (t->steps ? TXN_HAS_STEPS : 0) |
-                  (t->two_phase.orders_confirms ? TXN_ORDERS_CONFIRMS : 0) |
+                  (t->orders_confirms ? TXN_ORDERS_CONFIRMS : 0) |
                   (t->two_phase.releases ? TXN_RELEASES : 0) |
                   (t->default_owner ? TXN_HAS_DEFAULT_OWNER : 0));
     const uint8_t last =
@@ -370,7 +398,7 @@ void txn_decode(struct txn *t, struct assent_bytes value)
                                 .waits = (flags & TXN_WAITS) != 0};
     t->custom = (flags & TXN_HAS_CUSTOM) != 0;
     t->headers = (flags & TXN_HAS_HEADERS) != 0;
-    t->two_phase.execute = (flags & TXN_IS_EXECUTED) != 0;
+    t->execute = (flags & TXN_IS_EXECUTED) != 0;
     t->workflow.has_result = (flags & TXN_HAS_RESULT) != 0;
     t->saga.held = (flags & TXN_IS_HELD) != 0;
     t->asked = (flags & TXN_IS_ASKED) != 0;
@@ -402,7 +430,7 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         decode_tail_flags(t, flags);
         t->steps = (flags & TXN_HAS_STEPS) != 0;
         t->message.outbox = !t->steps && (flags & TXN_IS_OUTBOX) != 0;
-        t->two_phase.orders_confirms = t->steps && (flags & TXN_ORDERS_CONFIRMS) != 0;
+        t->orders_confirms = t->steps && (flags & TXN_ORDERS_CONFIRMS) != 0;
         t->two_phase.releases = (flags & TXN_RELEASES) != 0;
         t->default_owner = (flags & TXN_HAS_DEFAULT_OWNER) != 0;
         if ((flags & TXN_HAS_ORDERING_KEY) != 0) {
@@ -423,7 +451,7 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         t->process.is_call = (flags & TXN_IS_CALL) != 0;
         t->process.has_voted = (flags & TXN_HAS_VOTED) != 0;
         t->process.is_pinned = (flags & TXN_IS_PINNED) != 0;
-        t->process.was_resting = txn_is_resting(t);
+        t->was_resting = txn_is_resting(t);
     }
     row_require(r.size == 0);
     row_require(t->status > 0 && t->status < TXN_STATUS_NR);

@@ -2,6 +2,7 @@
 #include "statemachine/transactions/txn_incarnation.h"
 
 #include "statemachine/shared/sm.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define RANDOM_DIGITS 32
@@ -27,7 +28,8 @@ struct incarnation txn_choose_incarnation(const struct apply *a, enum txn_mode m
     if (a->level < LEVEL_INCARNATIONS)
         return none;
     const struct assent_bytes xid = given.size > 0 ? scoped_name(given, NULL) : bytes_of(generated);
-    const bool unique = given.size == 0 || (mode == TXN_MODE_XA && is_drawn_by_client(xid));
+    const bool unique =
+        given.size == 0 || (txn_find_databases(mode) == DATABASES_PREPARED && is_drawn_by_client(xid));
     struct prepared_name name;
     if (unique && (ns.size == 0 || prepared_write(&name, 0, ns, xid, none, bytes_of("b"))))
         return none;
@@ -55,7 +57,7 @@ static struct assent_bytes make_key(struct store_key *k, struct incarnation inca
 static bool needs_index(struct assent_bytes xid, const struct txn *t)
 {
     struct assent_bytes ns, name = scoped_name(xid, &ns);
-    return t->incarnation.token != 0 && txn_two_phase(t->mode) && !prepared_shows_xid(ns, name);
+    return t->incarnation.token != 0 && txn_get_traits(t)->has_two_phases && !prepared_shows_xid(ns, name);
 }
 
 void txn_index_incarnation(struct store_txn *store, struct assent_bytes xid, const struct txn *t)

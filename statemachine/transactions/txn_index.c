@@ -76,6 +76,14 @@ uint64_t txn_count(struct store_txn *store, struct assent_bytes ns, enum txn_mod
     return count_get(store, &k);
 }
 
+uint64_t txn_count_blocked_keys(struct store_txn *store)
+{
+    struct store_key k;
+    key_init(&k);
+    key_u8(&k, TXN_INDEX_BLOCKED_COUNT);
+    return count_get(store, &k);
+}
+
 static void count_change(struct store_txn *store, const struct store_key *k, int64_t delta)
 {
     uint64_t count = count_get(store, k);

@@ -46,6 +46,8 @@ uint64_t txn_count_flagged(struct store_txn *store, struct assent_bytes ns);
 uint64_t txn_count(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode,
                    enum txn_status status);
 void txn_counts_all(struct store_txn *store, uint64_t counts[TXN_MODE_NR][TXN_STATUS_NR]);
+/* How many ordering keys are blocked, in all namespaces (message/ordering.h). */
+uint64_t txn_count_blocked_keys(struct store_txn *store);
 /* When the oldest transaction that has not ended began, in any namespace; 0: all have ended. */
 int64_t txn_oldest_unfinished_us(struct store_txn *store);
 /* The same among the listed transactions with these statuses, a bit each. */
@@ -112,7 +114,7 @@ struct txn_filter {
     struct assent_bytes prefix;               /* of the xid or the business key */
     struct assent_bytes text;                 /* part of the reason or of the last error; empty: any */
     struct assent_bytes owner;                /* empty: any */
-    struct assent_bytes kind;                 /* empty: any; else as txn_name_kind() */
+    struct assent_bytes kind;                 /* empty: any; else one of WORDS_KIND */
     const struct wait_filter *waits;          /* of a query; NULL: any */
     bool failing;
     int64_t next_after_us; /* 0: any; else its next call is due later */
@@ -133,8 +135,6 @@ bool txn_filter_matches(struct store_txn *store, const struct txn_filter *f, str
 typedef void (*txn_found_fn)(void *data, struct assent_bytes xid, const struct txn *t);
 bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn found, void *data,
               struct txn_place *next);
-/* One of WORDS_KIND: what users call it.  That is its mode, unless the mode only carries it. */
-const char *txn_name_kind(const struct txn *t);
 /* A head's pairs, as one and many are shown; reason and error are cut at `text_max` bytes. */
 uint32_t txn_count_head_pairs(const struct txn *t);
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,

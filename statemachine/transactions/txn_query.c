@@ -5,14 +5,12 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/delivery/content.h"
 #include "statemachine/transactions/history.h"
-#include "statemachine/transactions/message/ordering.h"
-#include "statemachine/transactions/process/process.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/story.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
-#include "statemachine/transactions/workflow/workflow.h"
 
 /* A transaction's answer holds this much of its branches; 10,000 branches with payloads would
  * not fit a frame. */
@@ -21,22 +19,9 @@
 static_assert(SHOWN_BYTES_MAX + 2 * ASSENT_PAYLOAD_BYTES_MAX < ASSENT_FRAME_BYTES_MAX,
               "an answer fits a frame");
 
-/* Its mode is TCC only because that carries declared steps: none of its branches is confirmed. */
-static bool has_only_saga_steps(const struct txn *t)
-{
-    return t->mode == TXN_MODE_TCC && t->steps && t->confirmable == 0;
-}
-
-const char *txn_name_kind(const struct txn *t)
-{
-    if (t->process.is_process)
-        return "PROCESS";
-    return txn_mode_name(has_only_saga_steps(t) ? TXN_MODE_SAGA : t->mode);
-}
-
 uint32_t txn_count_head_pairs(const struct txn *t)
 {
-    return 19u + RETRY_PAIRS + has_only_saga_steps(t) + t->process.is_process;
+    return 19u + RETRY_PAIRS + (txn_get_kind(t)->views->find_label(t) != NULL);
 }
 
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,
@@ -62,10 +47,9 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
     codec_pair_uint(out, "token", t->token);
     codec_pair_uint(out, "failures", t->failures);
     codec_pair_text(out, "lastError", text_cut(t->error, text_max));
-    if (has_only_saga_steps(t))
-        codec_pair_bool(out, "sagaSteps", true);
-    if (t->process.is_process)
-        codec_pair_bool(out, "process", true);
+    const char *label = txn_get_kind(t)->views->find_label(t);
+    if (label != NULL)
+        codec_pair_bool(out, label, true);
 }
 
 static size_t plan_size(const struct branch_plan *p)
@@ -121,7 +105,7 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     bool there = branch_plan_load(a->txn, xid, ordinal, &plan);
     assert(there);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
-    bool saga = t->mode == TXN_MODE_SAGA;
+    bool saga = txn_get_traits(t)->runs_steps;
     const struct history_view history = history_make_view(t, &plan, &p);
     codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) +
                           result_branch_pairs(a->txn, xid, ordinal, &plan) + plan.is_step +
@@ -166,42 +150,18 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     result_show_branch(a, xid, ordinal, &plan);
 }
 
-/* What only its mode has. */
-static uint32_t mode_pairs(const struct txn *t)
-{
-    switch (t->mode) {
-    case TXN_MODE_SAGA:
-        return 3;
-    case TXN_MODE_MESSAGE:
-        return 5;
-    case TXN_MODE_WORKFLOW:
-        return WORKFLOW_PAIRS;
-    default:
-        return t->two_phase.delegated ? 3 : 0;
-    }
-}
-
-static void write_query(struct apply *a, struct assent_bytes xid, const struct txn *t)
+void txn_show_query(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     codec_pair_text(a->out, "queryUrl", txn_callback_load(a->txn, xid).url);
     wall_pair(a->wall, a->out, "nextQueryUs", t->whole_due_us);
     codec_pair_uint(a->out, "queries", t->whole_attempts);
 }
 
-static void write_message(struct apply *a, struct assent_bytes xid, const struct txn *t)
-{
-    codec_pair_bool(a->out, "concurrent", t->order == TXN_PARALLEL);
-    codec_pair_uint(a->out, "delayMs", t->message.delay_ms);
-    write_query(a, xid, t);
-    ordering_show(a, xid, t);
-}
-
 void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t shown)
 {
-    bool workflow = t->mode == TXN_MODE_WORKFLOW; /* its branches are its steps */
-    codec_map(a->out, txn_count_head_pairs(t) + 9 + mode_pairs(t) + txn_incarnation_pairs(t) +
-                          (t->shrunk ? 2 : 0) + ordering_count_pairs(a->txn, xid, t) +
-                          process_count_pairs(a->txn, xid, t));
+    const struct txn_kind *kind = txn_get_kind(t);
+    codec_map(a->out, txn_count_head_pairs(t) + 9 + txn_incarnation_pairs(t) + (t->shrunk ? 2 : 0) +
+                          kind->views->count_pairs(a->txn, xid, t));
     txn_write_head(a, a->out, xid, t, TXN_REASON_BYTES_MAX);
     txn_show_incarnation(a->out, t);
     if (t->shrunk) {
@@ -213,23 +173,8 @@ void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn 
     codec_pair_uint(a->out, "nestedOpen", t->open_children);
     codec_pair_text(a->out, "traceparent", t->traceparent);
     codec_pair_json(a->out, "customData", txn_custom(a->txn, xid));
-    codec_pair_uint(a->out, "branchesOmitted", workflow ? 0 : t->branches - shown);
-    if (t->mode == TXN_MODE_SAGA) {
-        codec_pair_bool(a->out, "concurrent", t->saga.concurrent);
-        codec_pair_cstr(a->out, "onFailure",
-                        t->saga.on_failure == SAGA_RETRY     ? "retry"
-                        : t->saga.on_failure == SAGA_SUSPEND ? "suspend"
-                        : t->saga.on_failure == SAGA_UNSAID  ? ""
-                                                             : "compensate");
-        codec_pair_uint(a->out, "retryLimit", t->saga.retry_limit);
-    } else if (t->mode == TXN_MODE_MESSAGE) {
-        write_message(a, xid, t);
-    } else if (workflow) {
-        workflow_write(a, xid, t);
-        process_show_current(a, xid);
-    } else if (t->two_phase.delegated) {
-        write_query(a, xid, t);
-    }
+    codec_pair_uint(a->out, "branchesOmitted", kind->traits->calls_branches ? t->branches - shown : 0);
+    kind->views->show(a, xid, t);
     codec_pair_cstr(a->out, "suspendedFrom",
                     t->suspended_from != 0 ? txn_status_name(t->suspended_from) : "");
     audit_timeline(a, xid, t->created_us, t->decided_us, t->finished_us);
@@ -248,6 +193,6 @@ int query_txn(struct apply *a)
     /* The archive's record may still lack an outcome that was reported later. */
     if (t.shrunk && t.outcome == TXN_OUTCOME_NONE && lookup_request(a, QUERY_TXN_ARCHIVE) != NULL)
         a->lookup->shrunk_us = t.created_us;
-    txn_write_shown(a, xid, &t, t.mode == TXN_MODE_WORKFLOW ? 0 : branches_shown(a, xid, &t));
+    txn_write_shown(a, xid, &t, txn_get_traits(&t)->calls_branches ? branches_shown(a, xid, &t) : 0);
     return ASSENT_OK;
 }

@@ -6,6 +6,7 @@
 #include "statemachine/archived_ends.h"
 #include "statemachine/shared/restores.h"
 #include "statemachine/shared/sm.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define END_PREFIX     "archived_end/"
@@ -113,8 +114,8 @@ void unverified_note_acknowledgement(struct apply *a, struct assent_bytes xid, c
 /* A message with an ordering key is delivered again, perhaps behind later ones, whatever the archive has. */
 static bool awaits_archived_end(const struct apply *a, const struct txn *t)
 {
-    return !txn_ended(t->status) && !t->presumed && t->message.ordering_key.size == 0 &&
-           predates_restore(a, t);
+    return !txn_ended(t->status) && !t->presumed &&
+           txn_get_kind(t)->branches->get_ordering_key(t).size == 0 && predates_restore(a, t);
 }
 
 static struct assent_bytes scope_xid(struct store_key *k, struct assent_bytes ns, struct assent_bytes name)

@@ -1,9 +1,9 @@
 /* The call of a transaction as a whole: the query of a message or a delegation, the callback of a workflow.  It
  * is made while the transaction is undecided, one at a time, under the branch name SM_WHOLE.  The
  * row TXN_ROW_CALLBACK says whom it goes to, the head when it is due. */
-#include <stdio.h>
 #include <stdlib.h>
 
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
@@ -50,17 +50,36 @@ struct assent_bytes txn_callback_load_url(struct store_txn *store, struct assent
 
 enum sm_op txn_get_whole_op(const struct txn *t)
 {
-    if (t->mode != TXN_MODE_WORKFLOW)
-        return SM_OP_QUERY;
-    return t->process.is_process && txn_stands(t) != TXN_ACTIVE ? SM_OP_COMPENSATE : SM_OP_CALLBACK;
+    return txn_get_kind(t)->own_call->find_op(t);
+}
+
+bool txn_is_whole_op(const struct txn *t, enum sm_op op)
+{
+    return op == SM_OP_QUERY || op == SM_OP_CALLBACK || txn_get_traits(t)->has_calls;
 }
 
 struct assent_bytes txn_name_whole_call(const struct txn *t, struct store_key *k)
 {
-    if (!t->process.is_process || txn_stands(t) != TXN_ACTIVE)
-        return bytes_of(SM_WHOLE);
-    k->size = (uint32_t)snprintf((char *)k->bytes, sizeof k->bytes, "run-%u", t->whole_attempts);
-    return key_bytes(k);
+    return txn_get_kind(t)->own_call->name(t, k);
+}
+
+bool txn_load_whole_call(const struct work_load *load, struct sm_work *out)
+{
+    out->timeout_ms = load->head->call_timeout_ms;
+    if (load->bytes_max == 0) {
+        out->url = txn_callback_load_url(load->store, out->xid);
+        return false;
+    }
+    const struct txn_callback callback = txn_callback_load(load->store, out->xid);
+    out->url = callback.url;
+    out->callback_name = callback.name;
+    out->payload = callback.payload;
+    out->signing_key = callback.signing_key;
+    out->headers = out->statements = out->prepared_id = (struct assent_bytes){NULL, 0};
+    out->forgotten_us = 0;
+    out->protocol = load->head->protocol;
+    out->urgent = true;
+    return true;
 }
 
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us)

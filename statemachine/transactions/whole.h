@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_WHOLE_H
 #define STATEMACHINE_WHOLE_H
 
-#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/report.h"
 
 /* The row TXN_ROW_CALLBACK.  The first three fields say whom the call goes to.  The others are stored only if
  * one of them is set, and belong to the outbox (message/outbox.h) or to a delegation (delegate.h). */
@@ -21,8 +21,12 @@ struct txn_callback txn_callback_load(struct store_txn *store, struct assent_byt
 /* Only its URL, without decompressing the payload. */
 struct assent_bytes txn_callback_load_url(struct store_txn *store, struct assent_bytes xid);
 enum sm_op txn_get_whole_op(const struct txn *t);
-/* Its branch name, which may be written to `k`.  Each run of a process has its own, so that the next one need
- * not wait for its response. */
+/* Is a call with this operation that of the whole, and not that of a branch? */
+bool txn_is_whole_op(const struct txn *t, enum sm_op op);
+/* Load it from the row TXN_ROW_CALLBACK, as sm_work_load_if_small() does. */
+struct work_load;
+bool txn_load_whole_call(const struct work_load *load, struct sm_work *out);
+/* Its branch name, which may be written to `k`. */
 struct assent_bytes txn_name_whole_call(const struct txn *t, struct store_key *k);
 /* Make it due, or (0) take it away; does not save. */
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us);
@@ -30,10 +34,5 @@ void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum
  * with each failure.  Does not save. */
 void txn_whole_again(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r,
                      int64_t least_us);
-
-/* Take the report of such a call.  Both save. */
-void message_query_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
-void workflow_callback_report(struct apply *a, struct assent_bytes xid, struct txn *t,
-                              const struct report *r);
 
 #endif /* STATEMACHINE_WHOLE_H */

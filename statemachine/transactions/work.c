@@ -8,12 +8,11 @@
 
 #include "statemachine/evidence.h"
 #include "statemachine/shared/sm.h"
+#include "statemachine/transactions/accepted.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/process/process.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/result.h"
-#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
-#include "statemachine/transactions/two_phase/two_phase.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
@@ -228,41 +227,6 @@ struct assent_bytes sm_work_xid(const struct sm_work *work, struct assent_bytes 
     return scoped_name(work->xid, ns);
 }
 
-/* What the call of a transaction as a whole needs. */
-static void whole_load(struct walk *w, struct sm_work *out)
-{
-    const struct txn_callback callback = txn_callback_load(w->txn, out->xid);
-    out->url = callback.url;
-    out->callback_name = callback.name;
-    out->payload = callback.payload;
-    out->signing_key = callback.signing_key;
-    out->headers = out->statements = out->prepared_id = (struct assent_bytes){NULL, 0};
-    out->forgotten_us = 0;
-    out->protocol = w->head.protocol;
-    out->urgent = true;
-    out->keep_result = w->head.process.is_call;
-}
-
-/* A run ends after three seconds, unless a call takes longer.  The executor then stops listening, which frees
- * its slot. */
-#define RUN_TIMEOUT_MS 5000u
-
-static bool load_process(struct walk *w, size_t bytes_max, struct sm_work *out)
-{
-    out->timeout_ms = out->op == SM_OP_CALLBACK ? RUN_TIMEOUT_MS : 0;
-    if (w->body.buffer == NULL)
-        codec_writer_init(&w->body);
-    codec_writer_reset(&w->body);
-    if (bytes_max == 0 || !process_write_callback(w->txn, out->xid, bytes_max, &w->body, &w->undo_branch)) {
-        out->url = txn_callback_load_url(w->txn, out->xid);
-        return false;
-    }
-    whole_load(w, out);
-    out->payload = codec_written(&w->body);
-    out->callback_name = out->op == SM_OP_CALLBACK ? out->branch : key_bytes(&w->undo_branch);
-    return true;
-}
-
 static void load_results(struct walk *w, const struct branch_plan *plan, struct sm_work *out)
 {
     const bool first = out->op == SM_OP_ACTION || out->op == SM_OP_TRY;
@@ -282,12 +246,13 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     bool there = txn_load(w->txn, out->xid, &w->head);
     assert(there);
     const struct txn *t = &w->head;
+    const struct txn_kind *kind = txn_get_kind(t);
     out->incarnation = t->incarnation;
     out->created_us = t->created_us;
     out->traceparent = t->traceparent;
     out->tracestate = t->tracestate;
     out->business_type = t->business_type;
-    out->ordering_key = t->message.ordering_key;
+    out->ordering_key = kind->branches->get_ordering_key(t);
     out->content = (struct sm_content){0};
     out->mode = bytes_of(txn_mode_name(t->mode));
     out->style = t->style;
@@ -301,17 +266,10 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
                                                          : (struct assent_bytes){NULL, 0};
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
-    out->of_process = t->process.is_process;
-    if (out->of_process)
-        return load_process(w, bytes_max, out);
-    if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
-        out->timeout_ms = t->call_timeout_ms;
-        if (bytes_max > 0)
-            whole_load(w, out);
-        else
-            out->url = txn_callback_load_url(w->txn, out->xid);
-        return bytes_max > 0;
-    }
+    out->of_process = kind->traits->has_calls;
+    if (txn_is_whole_op(t, out->op))
+        return kind->own_call->load(&(struct work_load){w->txn, t, bytes_max, &w->body, &w->undo_branch},
+                                    out);
     there = bytes_max == SIZE_MAX
                 ? branch_plan_load(w->txn, out->xid, out->ordinal, &plan)
                 : branch_plan_load_if_small(w->txn, out->xid, out->ordinal, bytes_max, &plan);
@@ -341,9 +299,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->signing_key = plan.signing_key;
     out->protocol = plan.protocol_given ? plan.protocol : t->protocol;
     out->callback_name = (struct assent_bytes){NULL, 0};
-    out->urgent = out->op == SM_OP_TRY || t->order != TXN_PARALLEL || t->message.ordering_key.size > 0 ||
-                  (plan.is_step && txn_in_order(t) && t->pending > 1) ||
-                  (t->mode == TXN_MODE_SAGA && (!t->saga.concurrent || t->saga.edges) && t->pending > 1);
+    out->urgent = out->op == SM_OP_TRY || t->order != TXN_PARALLEL || kind->branches->is_urgent(t, &plan);
     return true;
 }
 
@@ -368,7 +324,8 @@ bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_by
 bool sm_work_of_sender(struct sm *sm, struct sm_work_cursor *c, struct assent_bytes xid, struct sm_work *out)
 {
     struct walk *w = c->walk;
-    if (!txn_load(w->txn, xid, &w->head) || !w->head.message.outbox || txn_stands(&w->head) != TXN_ACTIVE)
+    if (!txn_load(w->txn, xid, &w->head) || txn_find_decider(&w->head) != DECIDER_SENDER ||
+        txn_stands(&w->head) != TXN_ACTIVE)
         return false;
     *out = (struct sm_work){.xid = xid, .branch = bytes_of(SM_WHOLE), .op = SM_OP_QUERY};
     sm_work_load(sm, c, out);
@@ -378,7 +335,7 @@ bool sm_work_of_sender(struct sm *sm, struct sm_work_cursor *c, struct assent_by
 bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid)
 {
     struct txn t;
-    return txn_load(sm_read(sm), xid, &t) && t.status == TXN_ACTIVE && txn_two_phase(t.mode);
+    return txn_load(sm_read(sm), xid, &t) && t.status == TXN_ACTIVE && txn_get_traits(&t)->has_two_phases;
 }
 
 int64_t sm_next_work_us(const struct sm *sm)

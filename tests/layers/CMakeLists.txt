@@ -10,4 +10,5 @@ string(JOIN ".*" faults
     "raftlog/consensus/core.h may not use raftlog/format/types.h .#include."
     "raftlog/transport/[a-z_]+.c may not use common/tls/tls_channel.c .tls_channel_")
 set_tests_properties(layers_sees PROPERTIES PASS_REGULAR_EXPRESSION "${faults}")
-set_tests_properties(layers layers_sees PROPERTIES LABELS unit TIMEOUT 120)
+add_test(NAME layers_kinds COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/test_kinds.py)
+set_tests_properties(layers layers_sees layers_kinds PROPERTIES LABELS unit TIMEOUT 120)

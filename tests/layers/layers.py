@@ -5,6 +5,7 @@
 
 Checks every #include line of the product, and every symbol that one of its object files takes from another.
 No file may take a symbol from a main.c, which is the top of its program.
+The kinds of transactions have further rules, which kinds.py checks.
 Exit: 0 the drawing holds, 1 it does not.
 """
 import collections
@@ -14,8 +15,11 @@ import re
 import subprocess
 import sys
 
-# node/allocator.c replaces this function of the C library; its callers do not know that.
-INTERPOSED = {"calloc"}
+import kinds
+
+# node/allocator.c replaces calloc() of the C library; its callers do not know that.  The table of the kinds of
+# transactions is the one way up from shared code.
+INTERPOSED = {"calloc", "txn_kinds"}
 
 
 class Drawing:
@@ -114,6 +118,7 @@ def main(page, source_dir, build_dir):
                if not any(drawing.allows(user, provider) for provider in providers)]
     faults += [f"{user} may not call back into {providers[0]} ({what})" for user, what, providers in references
                if all(os.path.basename(provider) == "main.c" for provider in providers)]
+    faults += kinds.find_faults(source_dir, sources, includes + references)
     print(*faults, f"{len(includes)} includes, {len(references)} references: {len(faults)} faults", sep="\n")
     return 1 if faults or not includes or not references else 0
 

@@ -3,6 +3,7 @@
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/business/business.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 
 #define BUSINESS_LIMIT      100
 #define BUSINESS_PAGE_BYTES (2u * 1024 * 1024)
@@ -34,11 +35,11 @@ static bool visit_branches(struct store_txn *store, struct assent_bytes resource
     for (bool there = store_cursor_seek(&cursor, (struct assent_bytes){NULL, 0}, &key, &value);
          there && !stopped; there = store_cursor_next(&cursor, &key, &value)) {
         struct business b = business_decode(value);
-        if (!txn_two_phase(b.mode) ||
+        if (!txn_get_mode_kind(b.mode)->traits->has_two_phases ||
             memmem(b.arguments.base, b.arguments.size, resource.base, resource.size) == NULL)
             continue;
         const struct codec_node *list = codec_at(codec_parse(&arena, b.arguments), TXN_BEGIN_BRANCHES);
-        struct sm_statement where = {.type = key, .at = b.mode == TXN_MODE_AT};
+        struct sm_statement where = {.type = key, .at = txn_find_databases(b.mode) == DATABASES_UNDO_LOG};
         bool taken = key_take_text(&where.type, &where.ns);
         assert(taken);
         for (uint32_t i = 0; i < codec_size(list) && !stopped; i++)

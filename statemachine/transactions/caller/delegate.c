@@ -8,7 +8,6 @@
 #include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_incarnation.h"
 
@@ -283,8 +282,6 @@ int txn_conclude(struct apply *a)
 void delegate_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     if (r->outcome == SM_OUTCOME_SUCCESS) {
-        if (t->process.is_call)
-            process_store_result(a, xid, t, r->result);
         delegate_decide_commit(a, xid, t);
     } else if (r->outcome == SM_OUTCOME_FAILURE) {
         const bool has_reason = t->two_phase.wants_rollback;

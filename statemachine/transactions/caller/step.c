@@ -3,6 +3,7 @@
 
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/caller/delegate.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -15,7 +16,7 @@ struct step_path {
 
 bool step_can_own(const struct txn *t)
 {
-    return txn_two_phase(t->mode) && !t->two_phase.execute && t->style == SM_STYLE_NATIVE &&
+    return txn_get_traits(t)->has_two_phases && !t->execute && t->style == SM_STYLE_NATIVE &&
            (t->order == TXN_PARALLEL || t->order == TXN_REVERSE);
 }
 
@@ -145,9 +146,9 @@ int txn_step(struct apply *a)
         return rv;
     mark_path(a, &path);
     owner.steps = true;
-    if (a->level >= LEVEL_ORDERED_CONFIRMS && owner.order == TXN_PARALLEL &&
-        !owner.two_phase.orders_confirms && plan.url[SM_OP_CONFIRM].size > 0)
-        owner.two_phase.orders_confirms = shares_service(a, xid, &owner, &plan);
+    if (a->level >= LEVEL_ORDERED_CONFIRMS && owner.order == TXN_PARALLEL && !owner.orders_confirms &&
+        plan.url[SM_OP_CONFIRM].size > 0)
+        owner.orders_confirms = shares_service(a, xid, &owner, &plan);
     branch_add(a, xid, &owner, &plan);
     txn_save(a, xid, &owner);
     codec_map(a->out, 4 + txn_incarnation_pairs(&owner) + owner.two_phase.delegated);

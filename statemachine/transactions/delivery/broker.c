@@ -5,6 +5,7 @@
 
 #include "statemachine/resources/resource.h"
 #include "statemachine/shared/development_mark.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn_index.h"
 
 /* Rows that one search may read, because a command must be brief. */
@@ -130,7 +131,7 @@ static bool search_steps(void *data, struct store_txn *store, struct assent_byte
     for (uint32_t i = 0; i < t->branches && s->rows_left > 0; i++)
         if (branch_plan_load_head(store, xid, i, &plan) &&
             (names_broker(s, plan.url[SM_OP_ACTION], "the transaction", scoped_name(xid, NULL)) ||
-             (t->mode == TXN_MODE_SAGA && s->rows_left > 0 &&
+             (txn_get_traits(t)->runs_steps && s->rows_left > 0 &&
               names_broker(s, plan.url[SM_OP_COMPENSATE], "the transaction", scoped_name(xid, NULL)))))
             return true;
     return s->rows_left == 0;

@@ -1,6 +1,8 @@
 /* Binary values, binary keys and tombstones in the steps of messages. */
 #include "statemachine/transactions/delivery/content.h"
 
+#include "statemachine/transactions/kind.h"
+
 static bool has_field(const struct codec_node *step, uint32_t position)
 {
     return codec_kind(codec_at(step, position)) != CODEC_NIL;
@@ -28,9 +30,9 @@ int content_correct(struct apply *a, const struct txn *t, struct branch_plan *pl
 {
     const bool json = arg_present(a->command, TXN_CORRECT_PAYLOAD);
     const bool base64 = arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64);
-    if (base64 && (json || t->mode != TXN_MODE_MESSAGE) && a->level < LEVEL_RELEASE_0_6)
+    if (base64 && (json || !txn_get_traits(t)->delivers) && a->level < LEVEL_RELEASE_0_6)
         return refuse(a, ASSENT_INVALID, "payloadBase64: only for a message, and in place of payload");
-    if (base64 && (json || (t->mode != TXN_MODE_MESSAGE && t->mode != TXN_MODE_SAGA)))
+    if (base64 && (json || (!txn_get_traits(t)->delivers && !txn_get_traits(t)->runs_steps)))
         return refuse(a, ASSENT_INVALID,
                       "payloadBase64: only for a message or a saga, and in place of payload");
     if (json || base64) {

@@ -10,8 +10,8 @@
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
 #include "statemachine/transactions/doubt.h"
-#include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/whole.h"
 
 /* How far the clock of a database may be ahead of the cluster's. */

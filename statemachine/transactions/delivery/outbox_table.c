@@ -14,7 +14,8 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/whole.h"
 
@@ -267,6 +268,31 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
     return t.finished_us <= time_us ? SM_MESSAGE_ENDED : SM_MESSAGE_ENDED_LATER;
 }
 
+static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch)
+{
+    struct branch_plan plan;
+    uint32_t ordinal;
+    return branch.size > 0 && branch.size <= ASSENT_NAME_BYTES_MAX && !text_has_control(branch) &&
+           branch_find(store, xid, branch, &ordinal) && branch_plan_load_wait(store, xid, ordinal, &plan) &&
+           plan.acknowledge_ms > 0;
+}
+
+enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
+                                          struct assent_bytes branch)
+{
+    struct txn t;
+    if (xid.size == 0 || !txn_load(store, xid, &t))
+        return SM_PARENT_LOST;
+    if (txn_get_traits(&t)->delivers || (t.status == TXN_COMMITTED && nest_final(store, &t)) ||
+        (txn_get_traits(&t)->runs_steps &&
+         (txn_stands(&t) == TXN_RUNNING || level >= LEVEL_ASYNCHRONOUS_SENDS) &&
+         is_asynchronous(store, xid, branch)))
+        return SM_PARENT_COMMITTED;
+    return t.status == TXN_STOPPED       ? SM_PARENT_LOST
+           : t.status == TXN_ROLLED_BACK ? SM_PARENT_ROLLED_BACK
+                                         : SM_PARENT_OPEN;
+}
+
 #define CONFIRM_WAIT_US 10000000
 enum { OPEN_DATABASE = 1, OPEN_SERVICE = 2, STUCK_SERVICE = 4 };
 
@@ -280,12 +306,13 @@ static unsigned find_open_branches(struct store_txn *store, struct assent_bytes 
     uint32_t n;
     if (!txn_load(store, xid, &t) || t.status == TXN_STOPPED)
         return 0;
-    const bool is_open = txn_two_phase(t.mode) && txn_stands(&t) == TXN_COMMITTING;
+    const bool is_open = txn_get_traits(&t)->has_two_phases && txn_stands(&t) == TXN_COMMITTING;
     for (uint32_t i = 0; is_open && i < t.branches && branch_plan_load_head(store, xid, i, &plan); i++) {
         branch_progress_load(store, xid, i, &t, &plan, &progress);
         if (plan.url[SM_OP_CONFIRM].size == 0 || progress.status == BRANCH_CONFIRMED)
             continue;
-        if (database_has(&plan) && t.mode == TXN_MODE_AT) /* its rows are visible already */
+        if (database_has(&plan) &&
+            txn_find_databases(t.mode) == DATABASES_UNDO_LOG) /* its rows are visible already */
             continue;
         if (database_has(&plan) && progress.status != BRANCH_REGISTERED) /* else it follows another branch */
             return OPEN_DATABASE;
@@ -307,7 +334,7 @@ bool outbox_is_tree_committing(struct store_txn *store, struct assent_bytes xid,
     if (xid.size == 0 || !txn_load(store, xid, &t))
         return false;
     if (t.outcome == TXN_OUTCOME_IN_DOUBT) /* a restore has lost its decision */
-        return t.mode == TXN_MODE_XA && !txn_ended(t.status);
+        return txn_find_databases(t.mode) == DATABASES_PREPARED && !txn_ended(t.status);
     const struct store_key top = nest_find_top(store, xid, &t);
     const uint64_t hash = XXH3_64bits(key_bytes(&top).base, top.size);
     if (hash != last->hash) {

@@ -29,6 +29,7 @@
 #include "statemachine/transactions/delivery/broker.h"
 #include "statemachine/transactions/delivery/content.h"
 #include "statemachine/transactions/delivery/topic.h"
+#include "statemachine/transactions/message/message.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/sender_key.h"

@@ -1,6 +1,8 @@
 /* The queues of ordering keys, and the query that lists them. */
 #include "statemachine/transactions/message/ordering.h"
 
+#include "statemachine/transactions/delivery/outbox_table.h"
+#include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
@@ -92,12 +94,6 @@ static void set_blocked(struct store_txn *store, struct queue q, bool blocked)
     change_count(store, make_blocked_count_key(&k), blocked);
 }
 
-uint64_t ordering_count_blocked(struct store_txn *store)
-{
-    struct store_key k;
-    return load_count(store, make_blocked_count_key(&k));
-}
-
 /* ---- moves ---- */
 
 static bool is_blocking(const struct txn *t)
@@ -173,29 +169,20 @@ void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn 
 
 /* ---- restores ---- */
 
-static const char restored_key[] = "ordering_restored";
-
-void ordering_note_restore(struct apply *a)
-{
-    struct store_key row = {.size = 0};
-    key_u64(&row, (uint64_t)a->now_us);
-    store_put(a->txn, STORE_META, bytes_of(restored_key), key_bytes(&row));
-}
-
 /* Below LEVEL_RELEASE_0_6, unverified.h did not apply. */
 static bool was_flagged_by_old_rule(struct apply *a, const struct txn *t)
 {
     struct assent_bytes row;
     return (t->message.ordering_key.size > 0 || a->level >= LEVEL_FORGOTTEN) &&
-           t->outcome == TXN_OUTCOME_NONE && store_get(a->txn, STORE_META, bytes_of(restored_key), &row) &&
+           t->outcome == TXN_OUTCOME_NONE &&
+           store_get(a->txn, STORE_META, bytes_of(DOUBT_RESTORED_KEY), &row) &&
            t->created_us <= (int64_t)row_take_u64(&row);
 }
 
 void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool is_row_gone)
 {
     const bool has_key = t->message.ordering_key.size > 0;
-    if (t->mode != TXN_MODE_MESSAGE ||
-        !(a->level >= LEVEL_RELEASE_0_6 ? is_row_gone : was_flagged_by_old_rule(a, t)))
+    if (!(a->level >= LEVEL_RELEASE_0_6 ? is_row_gone : was_flagged_by_old_rule(a, t)))
         return;
     if (is_row_gone && a->level >= LEVEL_FORGOTTEN)
         txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,

@@ -6,7 +6,6 @@
  *
  * A key is blocked while its first message has failed, is suspended, or has been queried without a result.
  *
- *   META       "ordering_restored"         -> the time of the latest restore below LEVEL_RELEASE_0_6
  *   TXN_INDEX  QUEUE ns 0 key 0 position   -> xid
  *   TXN_INDEX  KEY ns 0 key 0              -> the length of the queue
  *   TXN_INDEX  BLOCKED ns 0 key 0          -> nothing
@@ -24,13 +23,9 @@ bool ordering_is_behind(struct store_txn *store, struct assent_bytes xid, const 
 bool ordering_start(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* For txn_save(), after the head of a message with a key is written. */
 void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn *t);
-/* For the replay of logs from below LEVEL_RELEASE_0_6: the first command of a restored cluster. */
-void ordering_note_restore(struct apply *a);
 /* After a successful report: flag a message that was not delivered because its outbox row is gone
  * (node/executor/executor_restored.c), and in old logs any other message of the backup.  Saves it then. */
 void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool is_row_gone);
-/* A message joins the queue, so the steps that were discarded before it are off the record (discards.c). */
-void discards_end(struct store_txn *store, struct assent_bytes ns, struct assent_bytes key);
 
 /* Copy the stored xid of the first message of its key, if that is another one. */
 bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
@@ -38,7 +33,5 @@ bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, con
 /* The members `orderingKey` and `waitsFor` of a message's view, where they apply. */
 uint32_t ordering_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 void ordering_show(struct apply *a, struct assent_bytes xid, const struct txn *t);
-/* In all namespaces. */
-uint64_t ordering_count_blocked(struct store_txn *store);
 
 #endif /* STATEMACHINE_ORDERING_H */

@@ -96,30 +96,6 @@ int outbox_check_database(struct apply *a)
     return ASSENT_OK;
 }
 
-static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch)
-{
-    struct branch_plan plan;
-    uint32_t ordinal;
-    return branch.size > 0 && branch.size <= ASSENT_NAME_BYTES_MAX && !text_has_control(branch) &&
-           branch_find(store, xid, branch, &ordinal) && branch_plan_load_wait(store, xid, ordinal, &plan) &&
-           plan.acknowledge_ms > 0;
-}
-
-enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
-                                          struct assent_bytes branch)
-{
-    struct txn t;
-    if (xid.size == 0 || !txn_load(store, xid, &t))
-        return SM_PARENT_LOST;
-    if (t.mode == TXN_MODE_MESSAGE || (t.status == TXN_COMMITTED && nest_final(store, &t)) ||
-        (t.mode == TXN_MODE_SAGA && (txn_stands(&t) == TXN_RUNNING || level >= LEVEL_ASYNCHRONOUS_SENDS) &&
-         is_asynchronous(store, xid, branch)))
-        return SM_PARENT_COMMITTED;
-    return t.status == TXN_STOPPED       ? SM_PARENT_LOST
-           : t.status == TXN_ROLLED_BACK ? SM_PARENT_ROLLED_BACK
-                                         : SM_PARENT_OPEN;
-}
-
 static enum sm_outbox_parent check_prepared_parent(struct apply *a, struct assent_bytes xid)
 {
     const struct txn_callback c = txn_callback_load(a->txn, xid);

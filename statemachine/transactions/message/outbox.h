@@ -25,6 +25,8 @@
 
 #include "statemachine/outbox.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
+#include "statemachine/transactions/report.h"
 
 #define OUTBOX_URL_BYTES (sizeof("xa://") + RESOURCE_NAME_BYTES_MAX)
 
@@ -39,14 +41,6 @@ int outbox_check_database(struct apply *a);
 /* Write the struct txn_callback of any new message that needs one, and record that it uses a resource. */
 void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t);
 
-/* The stored form of an xid of this namespace.  Empty: no transaction can have it. */
-struct assent_bytes outbox_scope_xid(struct store_key *k, struct assent_bytes ns, struct assent_bytes xid);
-/* As sm_outbox_check_parent(), for a stored xid and without the wait for its tree. */
-enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
-                                          struct assent_bytes branch);
-/* Must a message still wait for a branch in the tree of this stored xid? */
-bool outbox_is_tree_committing(struct store_txn *store, struct assent_bytes xid, int64_t now_us,
-                               struct sm_outbox_tree *last);
 /* The query has found that the sender committed.  False: the message is to be delivered.  Otherwise its
  * global transaction has not committed, and it is saved as waiting, rolled back or suspended. */
 bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
@@ -56,13 +50,5 @@ void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t
 int outbox_respond(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created);
 /* Does an undecided message use the resource?  Then `who` names it. */
 bool outbox_uses_resource(struct store_txn *store, struct assent_bytes resource, char *who, size_t size);
-/* Remove the registrations of the tables in a resource, for all namespaces (outbox_table.c). */
-void outbox_unregister_tables(struct store_txn *store, struct assent_bytes resource);
-/* Refuse with CONFLICT if this owner would shut out a namespace that has an outbox table at the resource. */
-struct owner;
-int outbox_check_owner(struct apply *a, struct assent_bytes resource, const struct owner *owner);
-/* The prefix of a namespace's registrations in STORE_META, and the list of their resources. */
-struct assent_bytes outbox_make_prefix(struct store_key *k, struct assent_bytes ns);
-void outbox_write_resources(struct store_txn *store, struct assent_bytes ns, struct codec_writer *out);
 
 #endif /* STATEMACHINE_OUTBOX_H */

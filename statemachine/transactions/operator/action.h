@@ -3,18 +3,7 @@
 #define STATEMACHINE_OPERATOR_ACTION_H
 
 #include "statemachine/transactions/decision.h"
-
-enum act {
-    ACT_RETRY = 1,
-    ACT_SKIP,
-    ACT_FORCE,
-    ACT_PAUSE,
-    ACT_RESUME,
-    ACT_BACK,
-    ACT_CORRECT,
-    ACT_SETTLE,
-    ACT_NR
-};
+#include "statemachine/transactions/suspend.h"
 
 /* What an operator wants; borrows from the command. */
 struct order {

@@ -1,11 +1,10 @@
 /* The queries that say which actions a transaction allows, and what each would do. */
 #include "common/codec/values.h"
-#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/fingerprint.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/operator/cause.h"
 #include "statemachine/transactions/operator/preview.h"
-#include "statemachine/transactions/process/process.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -70,14 +69,12 @@ static void write_list(struct codec_writer *out, const char *key, uint32_t n, st
 
 static bool find_whole_call(const struct txn *t, struct pending *call)
 {
-    *call = (struct pending){.op = txn_get_whole_op(t),
-                             .may_skip = txn_may_skip_query(t) || process_is_undoing(t),
+    const struct txn_own_call *own = txn_get_kind(t)->own_call;
+    *call = (struct pending){.op = own->find_op(t),
+                             .may_skip = own->may_skip(t),
                              .is_failing = t->failures > 0,
                              .error = t->error};
-    if (t->process.is_process)
-        return t->whole_due_us != 0;
-    return txn_has_whole_call(t) && !txn_ended(t->status) &&
-           (t->two_phase.delegated ? delegate_is_querying(t) : txn_stands(t) == TXN_ACTIVE);
+    return own->is_pending(t);
 }
 
 /* An error stays with its branch after the call has succeeded, and when the next operation begins. */
@@ -93,7 +90,7 @@ static bool find_branch_call(struct subject *s, uint32_t ordinal, struct pending
 {
     struct branch_plan plan;
     struct branch_progress p;
-    if (txn_ended(s->t.status) || s->t.mode == TXN_MODE_WORKFLOW ||
+    if (txn_ended(s->t.status) || !txn_get_traits(&s->t)->calls_branches ||
         !branch_plan_load_head(s->a->txn, s->xid, ordinal, &plan))
         return false;
     branch_progress_load(s->a->txn, s->xid, ordinal, &s->t, &plan, &p);
@@ -166,7 +163,7 @@ static void write_preview(const struct subject *s, const struct action *action, 
     const bool is_flagged = leaves_outcome(s, p);
     const bool has_effect = action->act != ACT_RETRY || !p->is_complete || p->n_calls > 0 ||
                             p->after.status != s->t.status ||
-                            p->after.message.delayed != s->t.message.delayed;
+                            txn_holds_calls(&p->after) != txn_holds_calls(&s->t);
     const struct assent_bytes warning = is_flagged ? p->after.error : bytes_of("");
     codec_map(out, 7u + (warning.size > 0));
     codec_pair_cstr(out, "action", action->name);
@@ -215,8 +212,8 @@ static void write_actions(struct subject *s)
 static const char *name_decider(const struct txn *t)
 {
     struct pending call;
-    if (delegate_is_open(t))
-        return t->status == TXN_STOPPED || t->two_phase.concluded ? "" : "CALLER";
+    if (txn_awaits_caller(t))
+        return t->status == TXN_STOPPED || txn_find_decider(t) == DECIDER_CALLER_COMMITTED ? "" : "CALLER";
     return find_whole_call(t, &call) && call.op == SM_OP_QUERY ? "SENDER" : "";
 }
 

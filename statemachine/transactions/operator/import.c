@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "statemachine/shared/audit.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/txn.h"
-#include "statemachine/transactions/whole.h"
 
 static struct assent_bytes read_field(const struct codec_node *row, uint32_t field)
 {
@@ -40,7 +40,7 @@ static int check_rows(struct apply *a, const struct codec_node *rows)
 {
     for (uint32_t i = 0; i < codec_size(rows); i++) {
         const struct codec_node *row = codec_at(rows, i);
-        if (read_mode(row) == 0 || read_mode(row) == TXN_MODE_AT)
+        if (read_mode(row) == 0 || txn_find_databases(read_mode(row)) == DATABASES_UNDO_LOG)
             return refuse(a, ASSENT_INVALID, "mode: SAGA, TCC, XA, MESSAGE or WORKFLOW");
         if (read_status(row) != TXN_COMMITTED && read_status(row) != TXN_ROLLED_BACK)
             return refuse(a, ASSENT_INVALID, "status: COMMITTED or ROLLED_BACK");
@@ -50,8 +50,6 @@ static int check_rows(struct apply *a, const struct codec_node *rows)
 
 static void store_outcome(struct apply *a, struct assent_bytes xid, const struct codec_node *row)
 {
-    static const struct assent_bytes nothing = {NULL, 0};
-    const struct assent_bytes result = read_field(row, IMPORTED_RESULT);
     struct txn t;
     memset(&t, 0, offsetof(struct txn, raw));
     t.status = TXN_ACTIVE;
@@ -60,13 +58,7 @@ static void store_outcome(struct apply *a, struct assent_bytes xid, const struct
     t.retry = retry_default;
     t.owner = arg_bytes(a->command, TXN_IMPORT_SOURCE);
     t.asked = read_status(row) == TXN_ROLLED_BACK; /* so that it raises no alert */
-    if (t.mode == TXN_MODE_SAGA)
-        t.saga.on_failure = SAGA_COMPENSATE;
-    if (t.mode == TXN_MODE_WORKFLOW) /* every workflow has this row */
-        txn_callback_put(a->txn, xid, &(struct txn_callback){.name = nothing});
-    t.workflow.has_result = t.mode == TXN_MODE_WORKFLOW && result.size > 0;
-    if (t.workflow.has_result)
-        txn_row_put(a->txn, xid, TXN_ROW_RESULT, result);
+    txn_get_kind(&t)->storage->import(a, xid, &t, read_field(row, IMPORTED_RESULT));
     txn_because(a, &t, read_field(row, IMPORTED_REASON));
     txn_decide(a, xid, &t, t.asked ? TXN_ROLLING_BACK : TXN_COMMITTING);
     txn_save(a, xid, &t);

@@ -16,13 +16,13 @@
 #include "common/planted.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/sm.h"
-#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"
 #include "statemachine/transactions/delivery/broker.h"
 #include "statemachine/transactions/delivery/content.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/fingerprint.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/operator/action.h"
 #include "statemachine/transactions/result.h"
@@ -126,20 +126,13 @@ int order_check(struct apply *a, const struct order *o)
 int act_check(struct apply *a, const struct txn *t, enum act act)
 {
     enum txn_status stands = txn_stands(t);
-    const bool ends_query =
-        delegate_is_querying(t) && (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
-    const uint32_t from = acts[act].from | (act == ACT_SKIP && t->message.outbox ? BIT(TXN_ACTIVE) : 0) |
-                          (ends_query ? BIT(TXN_PREPARING) : 0);
-    if ((from & BIT(t->status)) == 0 ||
+    const struct txn_actions *actions = txn_get_kind(t)->actions;
+    if (((acts[act].from & BIT(t->status)) == 0 && !actions->allows(t, act)) ||
         (t->outcome == TXN_OUTCOME_IN_DOUBT && act != ACT_SETTLE && act != ACT_FORCE))
         return txn_decided(a, t);
-    if (act == ACT_BACK && t->mode == TXN_MODE_WORKFLOW && !t->process.is_process &&
-        a->level >= LEVEL_WORKFLOWS_NOT_BACK)
-        return refuse(a, ASSENT_INVALID,
-                      "only the application can compensate a workflow: let it end the workflow as FAILED, or "
-                      "give the workflow up with force");
-    if (act == ACT_BACK && t->two_phase.concluded)
-        return delegate_refuse_decision(a, t);
+    const int rv = actions->check(a, t, act);
+    if (rv != ASSENT_OK)
+        return rv;
     if (act == ACT_BACK && stands == TXN_COMMITTING)
         return refuse(a, ASSENT_TXN_DECIDED, "the transaction was %s", txn_status_name(stands));
     return ASSENT_OK;
@@ -177,13 +170,13 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
         if (txn_stands(t) == TXN_ROLLING_BACK)
             txn_unsuspend(a, xid, t);
         else if (decision_passes_over_row(a, t, decision))
-            delegate_decide_rollback(a, xid, t, reason);
+            txn_get_kind(t)->decisions->force_rollback(a, xid, t, reason);
         else
             txn_back(a, xid, t, reason);
         return ASSENT_OK;
     case ACT_CORRECT:
         rv = branch_correct(a, xid, t, o->branch);
-        if (rv == ASSENT_OK && t->status != TXN_SUSPENDED && !t->message.delayed)
+        if (rv == ASSENT_OK && t->status != TXN_SUSPENDED && !txn_holds_calls(t))
             txn_hurry(a, xid, t, HURRY_ALL);
         return rv;
     case ACT_SETTLE:
@@ -425,9 +418,9 @@ static void describe_correction(struct apply *a, struct assent_bytes xid, const 
 /* Could the branch that is to be corrected have been submitted with this URL of a broker? */
 static bool may_publish(struct apply *a, const struct txn *t, struct assent_bytes url)
 {
-    struct branch_plan plan = {.of_message = t->mode == TXN_MODE_MESSAGE};
+    struct branch_plan plan = {.of_message = txn_get_traits(t)->delivers};
     uint32_t ordinal;
-    if (t->mode == TXN_MODE_SAGA && !branch_load(a->txn, arg_bytes(a->command, TXN_CORRECT_XID),
+    if (txn_get_traits(t)->runs_steps && !branch_load(a->txn, arg_bytes(a->command, TXN_CORRECT_XID),
                                                  arg_bytes(a->command, TXN_CORRECT_BRANCH), &ordinal, &plan))
         return false;
     return broker_takes_step(a, &plan, url);

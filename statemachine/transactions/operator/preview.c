@@ -6,7 +6,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/store/draft.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/caller/delegate.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
@@ -192,11 +192,12 @@ int preview_action(const struct apply *query, struct assent_bytes xid, const str
         follow_calls(&s, *budget, out);
         (void)txn_load(s.a.txn, xid, &out->after);
         /* A timer continues a long journal, and a call that a process awaits may be failing. */
-        if (out->after.process.is_process && !out->asks &&
+        if (txn_get_traits(&out->after)->has_calls && !out->asks &&
             (out->after.status == TXN_COMMITTING || out->after.status == TXN_ROLLING_BACK))
             out->is_complete = false;
         /* The query may be in progress already. */
-        out->asks |= out->after.status == TXN_PREPARING && delegate_is_querying(&out->after);
+        out->asks |=
+            out->after.status == TXN_PREPARING && txn_find_decider(&out->after) == DECIDER_CALLER_QUERIED;
     }
     close_sandbox(&s, budget);
     return rv;

@@ -8,7 +8,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/message/ordering.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/operator/wait_filter.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -171,7 +171,7 @@ static bool has_branch_at(struct store_txn *store, struct assent_bytes xid, cons
                           struct assent_bytes resource, uint64_t *bytes)
 {
     struct branch_plan plan;
-    for (uint32_t i = 0; i < t->branches && t->mode != TXN_MODE_WORKFLOW; i++)
+    for (uint32_t i = 0; i < t->branches && txn_get_traits(t)->calls_branches; i++)
         if (scan_branch(store, xid, i, &plan, bytes) &&
             (names_resource(plan.url[plan.forward], resource) ||
              names_resource(plan.url[plan.forward + 1], resource)))
@@ -190,7 +190,7 @@ static bool matches(const struct txn_filter *f, struct assent_bytes name, const 
     return (f->range.statuses & 1u << t->status) != 0 && (f->mode == 0 || t->mode == f->mode) &&
            (f->range.outcomes == 0 || (f->range.outcomes & 1u << t->outcome) != 0) &&
            (f->business_type.size == 0 || bytes_equal(f->business_type, t->business_type)) &&
-           (f->kind.size == 0 || bytes_equal(f->kind, bytes_of(txn_name_kind(t)))) &&
+           (f->kind.size == 0 || bytes_equal(f->kind, bytes_of(txn_get_kind(t)->views->name(t)))) &&
            (f->owner.size == 0 || bytes_equal(f->owner, t->owner)) &&
            (f->text.size == 0 || contains(t->reason, f->text) || contains(t->error, f->text)) &&
            (f->error.size == 0 || contains(t->error, f->error)) && (!f->failing || t->failures > 0);
@@ -365,7 +365,7 @@ int query_txn_counts(struct apply *a)
         wall_pair(a->wall, a->out, "oldestUnfinishedUs", txn_oldest_unfinished_us(a->txn));
         codec_pair_uint(a->out, "freezesHeld", freezes.rows);
         codec_pair_uint(a->out, "freezesWaiting", freezes.waits);
-        codec_pair_uint(a->out, "orderingKeysBlocked", ordering_count_blocked(a->txn));
+        codec_pair_uint(a->out, "orderingKeysBlocked", txn_count_blocked_keys(a->txn));
     }
     codec_cstr(a->out, "counts");
     codec_list(a->out, n);

@@ -5,52 +5,20 @@
 
 #include "common/codec/values.h"
 #include "statemachine/shared/sm_private.h"
-#include "statemachine/transactions/process/process.h"
-#include "statemachine/transactions/saga/saga.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/suspend.h"
-#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define ROWS_PER_TXN     (2u * ASSENT_BRANCHES_MAX)
 #define ROWS_PER_MEASURE 4000u /* a few milliseconds */
 
 struct wait_summary {
-    struct store_txn *store;
-    const struct wall *wall;
+    struct sm *sm;
     struct assent_bytes xid;
     const struct txn *t;
     uint32_t reasons, rows;
     int64_t due_us; /* of the work that has been due for longest; INT64_MAX: none is */
 };
-
-static int64_t load_finished_us(struct wait_summary *s, uint32_t ordinal)
-{
-    struct branch_plan plan;
-    struct branch_progress progress;
-    s->rows++;
-    if (!branch_plan_load_head(s->store, s->xid, ordinal, &plan))
-        return 0;
-    branch_progress_load(s->store, s->xid, ordinal, s->t, &plan, &progress);
-    return progress.finished_us;
-}
-
-/* A step is due when the last of those before it has succeeded. */
-static int64_t find_step_due_us(struct wait_summary *s, struct assent_bytes name)
-{
-    int64_t due_us = s->t->created_us;
-    uint32_t ordinal, n;
-    if (!branch_find(s->store, s->xid, name, &ordinal))
-        return due_us;
-    if (!s->t->saga.edges)
-        return s->t->saga.concurrent || ordinal == 0 ? due_us : load_finished_us(s, ordinal - 1);
-    uint32_t *before = saga_edges(s->store, s->xid, ordinal, false, &n);
-    for (uint32_t i = 0; i < n; i++) {
-        const int64_t finished_us = load_finished_us(s, before[i]);
-        due_us = finished_us > due_us ? finished_us : due_us;
-    }
-    free(before);
-    return due_us;
-}
 
 /* A suspended transaction has an alert of its own, and a blocker is overdue by itself if at all. */
 static bool is_planned(const struct txn *t, const struct sm_wait *wait)
@@ -67,24 +35,17 @@ static void add_to_summary(void *data, const struct sm_wait *wait)
 {
     struct wait_summary *s = data;
     const struct txn *t = s->t;
-    int64_t due_us = t->created_us;
     s->reasons |= 1u << wait->reason;
     if (is_planned(t, wait))
         return;
-    if (t->process.is_process)
-        due_us = process_find_wait(s->store, s->wall, t->created_us, s->xid).ready_us;
-    else if (t->status == TXN_COMMITTING || t->status == TXN_ROLLING_BACK)
-        due_us = phase_two_due_us(t);
-    else if (t->mode == TXN_MODE_SAGA && wait->branch.size > 0)
-        due_us = find_step_due_us(s, wait->branch);
+    const int64_t due_us = txn_get_kind(t)->views->find_ready_us(s->sm, s->xid, t, wait->branch, &s->rows);
     s->due_us = due_us < s->due_us ? due_us : s->due_us;
 }
 
 static struct wait_summary summarize_waits(struct sm *sm, struct assent_bytes xid, const struct txn *t,
                                            int64_t now_us)
 {
-    struct wait_summary s = {
-        .store = sm_read(sm), .wall = &sm->wall, .xid = xid, .t = t, .due_us = INT64_MAX};
+    struct wait_summary s = {.sm = sm, .xid = xid, .t = t, .due_us = INT64_MAX};
     uint32_t budget = ROWS_PER_TXN;
     waits_find(sm, xid, now_us, UINT32_MAX, &budget, add_to_summary, &s);
     s.rows += 2 + ROWS_PER_TXN - budget;

@@ -7,12 +7,9 @@
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/caller/delegate.h"
-#include "statemachine/transactions/message/ordering.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/operator/wait_filter.h"
-#include "statemachine/transactions/process/process.h"
-#include "statemachine/transactions/two_phase/phase_two.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
@@ -101,7 +98,7 @@ static void find_children(struct search *s)
     const struct txn *t = &s->t;
     struct txn child;
     struct store_key unfinished;
-    if (phase_two_holds_confirms(t) && nest_find_unfinished(s->store, s->xid, t, &unfinished))
+    if (t->waits_for == TXN_WAIT_TREE && nest_find_unfinished(s->store, s->xid, t, &unfinished))
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_CHILD, .blocker = key_bytes(&unfinished)});
     if (t->open_children == 0 || (t->status == TXN_RUNNING && t->pending > 0))
         return;
@@ -149,10 +146,9 @@ static void find_calls(struct search *s)
 {
     const struct txn *t = &s->t;
     const uint32_t before = s->found;
-    const uint32_t most = t->mode == TXN_MODE_SAGA && !t->saga.concurrent ? 1 : t->pending;
-    const uint32_t first = t->mode == TXN_MODE_SAGA ? t->saga.cursor : t->cursor; /* the likeliest one */
-    for (uint32_t n = 0; n < t->branches && s->found - before < most && take_row(s); n++) {
-        const uint32_t i = (first % t->branches + n) % t->branches;
+    const struct call_range range = txn_get_kind(t)->branches->locate_calls(t);
+    for (uint32_t n = 0; n < t->branches && s->found - before < range.count && take_row(s); n++) {
+        const uint32_t i = (range.first % t->branches + n) % t->branches;
         struct branch_plan plan;
         struct branch_progress p;
         if (!branch_plan_load_head(s->store, s->xid, i, &plan))
@@ -181,48 +177,47 @@ static void find_undecided(struct search *s)
                                      .until_us = t->whole_due_us != 0 ? t->whole_due_us : t->deadline_us});
 }
 
+/* False: its kind knows of none. */
+static bool find_own_wait(struct search *s)
+{
+    struct sm_wait wait;
+    struct store_key name;
+    if (!txn_get_kind(&s->t)->views->describe_wait(s->sm, s->now_us, s->xid, &s->t, &wait, &name))
+        return false;
+    add_wait(s, wait);
+    return true;
+}
+
 static void find_process(struct search *s)
 {
     const struct txn *t = &s->t;
-    const struct process_wait wait = process_find_wait(s->store, &s->sm->wall, s->now_us, s->xid);
     struct store_key name;
     if (t->whole_due_us != 0)
         add_call(s, (struct sm_wait){.reason = SM_WAIT_RETRY,
                                      .branch = txn_name_whole_call(t, &name),
                                      .error = t->failures > 0 ? t->error : bytes_of(""),
                                      .until_us = t->whole_due_us});
-    if (wait.kind == PROCESS_AWAITS_CALL)
-        add_wait(s, (struct sm_wait){.reason = SM_WAIT_CHILD, .blocker = key_bytes(&wait.name)});
-    else if (wait.kind != PROCESS_AWAITS_NOTHING)
-        add_wait(s,
-                 (struct sm_wait){.reason = wait.kind == PROCESS_AWAITS_TIME ? SM_WAIT_SLEEP : SM_WAIT_SIGNAL,
-                                  .target = key_bytes(&wait.name),
-                                  .until_us = wait.until_us});
+    (void)find_own_wait(s);
 }
 
 static void find_all(struct search *s)
 {
     const struct txn *t = &s->t;
-    struct store_key first;
     if (t->status == TXN_SUSPENDED || t->outcome == TXN_OUTCOME_IN_DOUBT) {
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_OPERATOR});
         return;
     }
     find_locks(s);
     find_children(s);
-    if (t->process.is_process)
+    if (txn_get_traits(t)->has_calls)
         find_process(s);
-    else if (t->status == TXN_ACTIVE || delegate_is_open(t))
+    else if (t->status == TXN_ACTIVE || txn_awaits_caller(t))
         find_undecided(s);
     else if (t->status == TXN_PREPARING && nest_inside(s->store, t))
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_PARENT, .blocker = t->parent});
     else if (t->status == TXN_PREPARING) /* its parent was stopped */
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_APPLICATION});
-    else if (t->waits_for == TXN_WAIT_ORDERING_KEY && ordering_find_blocker(s->store, s->xid, t, &first))
-        add_wait(s, (struct sm_wait){.reason = SM_WAIT_ORDERING_KEY,
-                                     .target = t->message.ordering_key,
-                                     .blocker = key_bytes(&first)});
-    else
+    else if (!find_own_wait(s))
         find_calls(s);
     if (s->incomplete)
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_UNKNOWN});

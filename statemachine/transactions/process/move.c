@@ -1,52 +1,35 @@
-/* Counts resting transactions, checks imported ones, and resumes or stops them after a move. */
+/* Checks imported processes and calls, and resumes processes after a move. */
 #include "statemachine/transactions/process/move.h"
 
+#include "common/codec/values.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/process/rows.h"
+#include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
 
 static constexpr uint32_t RESUMED_PER_TIMER = 4;
-static constexpr uint32_t STOPPED_PER_COMMAND = 200;
-
-/* ---- the count ---- */
-
-static struct assent_bytes make_count_key(struct store_key *k, struct assent_bytes ns, enum txn_mode mode)
-{
-    key_init(k);
-    key_u8(k, TXN_INDEX_RESTING);
-    key_u8(k, (uint8_t)mode);
-    key_tail(k, ns);
-    return key_bytes(k);
-}
-
-uint64_t process_count_resting(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode)
-{
-    struct store_key k;
-    struct assent_bytes row;
-    return store_get(store, STORE_TXN_INDEX, make_count_key(&k, ns, mode), &row) ? row_take_u64(&row) : 0;
-}
-
-void process_index_resting(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                           bool is_resting)
-{
-    struct store_key k, row = {.size = 0};
-    struct assent_bytes ns;
-    if (is_resting == t->process.was_resting)
-        return;
-    (void)scoped_name(xid, &ns);
-    const uint64_t before = process_count_resting(store, ns, t->mode);
-    assert(is_resting || before > 0);
-    key_u64(&row, is_resting ? before + 1 : before - 1);
-    if (is_resting || before > 1)
-        store_put(store, STORE_TXN_INDEX, make_count_key(&k, ns, t->mode), key_bytes(&row));
-    else
-        (void)store_del(store, STORE_TXN_INDEX, make_count_key(&k, ns, t->mode));
-}
 
 /* ---- imported rows ---- */
+
+/* Unlike those of a finished transaction, these fields will be acted on. */
+void process_check_head(const struct txn *t)
+{
+    const bool is_process = t->process.is_process;
+    row_require(!is_process || (t->branches == 0 && t->parent.size == 0 && t->children == 0 &&
+                                t->pending == 0 && !t->workflow.has_callback));
+    if (txn_ended(t->status))
+        return;
+    row_require(t->deadline_us == 0 && t->whole_due_us == 0 && t->children == 0 && t->open_children == 0);
+    row_require(t->pending == 0 && t->confirmable <= t->branches && t->cancellable <= t->branches);
+    row_require(t->style == SM_STYLE_NATIVE && t->order == TXN_PARALLEL && !txn_is_waiting(t));
+    row_require(!t->execute && !t->two_phase.concluded && !t->two_phase.releases &&
+                !t->two_phase.releases_at && !t->message.outbox && !t->message.delayed);
+    row_require((is_process || t->token != 0) && t->retry.base_ms <= RETRY_MS_MAX &&
+                t->retry.cap_ms <= RETRY_MS_MAX && t->two_phase.finish_ms == 0);
+}
 
 static bool has_all_steps(struct store_txn *store, struct assent_bytes xid, const struct txn *call)
 {
@@ -118,7 +101,7 @@ void process_resume_namespace(struct apply *a)
 {
     const struct assent_bytes ns = a->command->session.ns;
     struct store_key from = {.size = 0};
-    if (process_count_resting(a->txn, ns, TXN_MODE_WORKFLOW) == 0)
+    if (txn_count_resting(a->txn, ns, TXN_MODE_WORKFLOW) == 0)
         return;
     key_u8(&from, TXN_INDEX_STATUS);
     key_text(&from, ns);
@@ -140,41 +123,4 @@ void process_resume_some(struct apply *a, struct assent_bytes id)
         process_settle(a, key_bytes(&xid));
     }
     timer_set(a->txn, a->now_us, TIMER_RESUME, key_bytes(&from));
-}
-
-void process_stop_copy(struct apply *a, struct assent_bytes xid, struct txn *t)
-{
-    struct process p;
-    if (process_load(a->txn, xid, &p))
-        process_clear_deadline(&p);
-    txn_whole_due(a, xid, t, txn_get_whole_op(t), 0);
-    process_index_resting(a->txn, xid, t, false);
-    txn_index_move(a->txn, xid, t, t->status, TXN_STOPPED);
-    t->suspended_from = t->status;
-    txn_move(t, TXN_STOPPED);
-    t->token = a->token;
-    t->finished_us = a->now_us;
-    txn_because(a, t, bytes_of("its namespace has moved to another cluster"));
-    txn_head_put(a->txn, xid, t);
-    timer_set_removal(a, a->now_us + retention_us(a->txn), TIMER_RETENTION, xid);
-}
-
-bool process_stop_copies(struct apply *a)
-{
-    const struct assent_bytes ns = a->command->session.ns;
-    struct store_key from = {.size = 0}, xid;
-    struct txn t;
-    uint64_t left = process_count_resting(a->txn, ns, TXN_MODE_WORKFLOW) +
-                    process_count_resting(a->txn, ns, TXN_MODE_TCC);
-    key_u8(&from, TXN_INDEX_STATUS);
-    key_text(&from, ns);
-    for (uint32_t stopped = 0; left > 0 && stopped < STOPPED_PER_COMMAND &&
-                               txn_find_next(a->txn, 1u << TXN_ACTIVE | 1u << TXN_PREPARING, &from, &xid);) {
-        if (!txn_load(a->txn, key_bytes(&xid), &t) || !txn_is_resting(&t))
-            continue;
-        process_stop_copy(a, key_bytes(&xid), &t);
-        stopped++;
-        left--;
-    }
-    return left == 0;
 }

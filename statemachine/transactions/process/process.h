@@ -21,7 +21,7 @@
 #ifndef STATEMACHINE_PROCESS_H
 #define STATEMACHINE_PROCESS_H
 
-#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/report.h"
 
 /* ---- for nest_settle() ---- */
 
@@ -38,12 +38,7 @@ void process_store_result(struct apply *a, struct assent_bytes xid, const struct
 /* Take the report of the run or undo that is due, and reload `t`. */
 void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
 
-/* May an operator skip its own call, under the name SM_WHOLE? */
-static inline bool process_is_undoing(const struct txn *t)
-{
-    return t->process.is_process && t->status != TXN_ACTIVE && t->whole_due_us != 0;
-}
-/* Go on without that undo, and reload `t`. */
+/* Go on without the undo that is due, and reload `t`. */
 void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 /* ---- for queries ---- */

@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_SAGA_H
 #define STATEMACHINE_SAGA_H
 
-#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/accepted.h"
 
 /* ---- the plan: saga_plan.c ---- */
 
@@ -66,26 +66,6 @@ void saga_step_again(struct apply *a, struct assent_bytes xid, struct txn *t, ui
 /* A running saga is done when nothing of it is pending.  Does not save. */
 void saga_settle(struct apply *a, struct assent_bytes xid, struct txn *t);
 
-/* ---- asynchronous steps: acknowledge.c ---- */
-
-/* Does the report say that an asynchronous action, or a compensation at a broker, was accepted? */
-bool branch_accepts(const struct branch_plan *plan, const struct report *r);
-/* The step's action or compensation was accepted: wait for what it says later.  Writes
- * the progress. */
-void branch_accept(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
-                   struct assent_bytes name, uint64_t acknowledge_ms, struct branch_progress *p);
-/* Has the step nothing to call, and yet waits for an acknowledgement? */
-bool branch_only_waits(const struct apply *a, const struct branch_plan *plan);
-/* An operator repeats the branch.  An asynchronous step gets a new token, which outdates its earlier calls. */
-void branch_begin_attempt(const struct apply *a, const struct branch_plan *plan, struct branch_progress *p);
-/* Is the step accepted by a broker?  Publishing it again is harmless, and may be all that it needs. */
-bool branch_awaits_consumer(const struct branch_plan *plan, const struct branch_progress *p);
-/* Stop waiting for its acknowledgement, and publish it now.  Writes the progress. */
-void branch_publish_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
-                          struct assent_bytes name, struct branch_progress *p);
-/* The wait for the acknowledgement ends, or pauses; the caller writes the progress. */
-void branch_accept_end(struct apply *a, struct assent_bytes xid, uint32_t i, struct branch_progress *p);
-
 /* ---- acknowledgements that are refused: contradiction.c ---- */
 
 /* Borrows from the command. */
@@ -106,8 +86,6 @@ void contradiction_record_shrunk(struct apply *a, struct txn *t, const struct ac
 
 /* ---- the rollback of steps that only wait: wait_step.c ---- */
 
-/* Does the step only wait, and have a compensation? */
-bool wait_step_is_compensated(uint32_t level, const struct branch_plan *plan);
 /* Has a success of such a step been acknowledged? */
 bool wait_step_has_success(struct store_txn *store, struct assent_bytes xid, uint32_t i);
 /* Its first success comes after the saga has turned back: have it compensated.  Saves. */

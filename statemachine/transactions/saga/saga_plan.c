@@ -137,6 +137,17 @@ static int check_cycles(struct apply *a, const struct saga_plan *p)
     return ASSENT_OK;
 }
 
+static const char *find_race(const struct apply *a, const struct txn *t, uint32_t from, uint32_t to)
+{
+    if (!t->saga.concurrent)
+        return result_check_order(from, to);
+    const struct codec_node *before = saga_plan_before(a, to);
+    for (uint32_t i = 0; i < codec_size(before); i++)
+        if (codec_as_uint(codec_at(before, i)) == from)
+            return NULL;
+    return "must be among the steps in after";
+}
+
 int saga_plan_parse(struct apply *a, struct txn *t, struct saga_plan *p)
 {
     *p = (struct saga_plan){.n = codec_size(steps_of(a))};
@@ -155,7 +166,7 @@ int saga_plan_parse(struct apply *a, struct txn *t, struct saga_plan *p)
     if (rv == ASSENT_OK)
         rv = check_edges(a, t, p);
     if (rv == ASSENT_OK)
-        rv = result_check_sources(a, t, p->steps, p->n);
+        rv = result_check_sources(a, t, p->steps, p->n, find_race);
     t->saga.edges = t->saga.concurrent && p->edges > 0;
     if (rv != ASSENT_OK || !t->saga.edges)
         return rv;

@@ -16,13 +16,6 @@
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 
-bool wait_step_is_compensated(uint32_t level, const struct branch_plan *plan)
-{
-    /* One without a result was submitted below LEVEL_RELEASE_0_6, and does not wait. */
-    return level >= LEVEL_WAITS_COMPENSATED && plan->acknowledge_ms > 0 &&
-           plan->url[SM_OP_ACTION].size == 0 && plan->url[SM_OP_COMPENSATE].size > 0 && plan->keep_result;
-}
-
 bool wait_step_has_success(struct store_txn *store, struct assent_bytes xid, uint32_t i)
 {
     return result_exists(store, xid, i);
@@ -82,7 +75,7 @@ void wait_step_take_late_success(struct apply *a, struct txn *t, const struct ac
 bool wait_step_may_reopen(const struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct branch_plan plan;
-    if (t->mode != TXN_MODE_SAGA || t->status != TXN_ROLLED_BACK || !t->keeps_results)
+    if (t->status != TXN_ROLLED_BACK || !t->keeps_results)
         return false;
     for (uint32_t i = 0; i < t->branches && branch_plan_load_head(a->txn, xid, i, &plan); i++)
         if (plan.url[SM_OP_ACTION].size == 0 && branch_plan_load_wait(a->txn, xid, i, &plan) &&

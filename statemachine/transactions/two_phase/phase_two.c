@@ -15,8 +15,8 @@
  * and no branch rows: until its first report a branch's progress follows from the head
  * (branch_progress_load()), save those whose turn came later. */
 #include "common/mark.h"
-#include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/two_phase/phase_two.h"
@@ -25,24 +25,23 @@
 enum sm_op phase_two_op(const struct txn *t)
 {
     enum txn_status status = txn_stands(t);
-    if (t->mode == TXN_MODE_MESSAGE)
+    if (txn_get_traits(t)->delivers)
         return SM_OP_ACTION;
     return status == TXN_COMMITTING || status == TXN_COMMITTED ? SM_OP_CONFIRM : SM_OP_CANCEL;
 }
 
-int64_t phase_two_due_us(const struct txn *t)
+static void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    const int64_t finish_us = (int64_t)t->two_phase.finish_ms * 1000;
-    const int64_t earliest_us = t->created_us + (int64_t)t->message.delay_ms * 1000;
-    if (txn_two_phase(t->mode))
-        return t->decided_us + (txn_stands(t) == TXN_ROLLING_BACK ? 0 : finish_us);
-    return earliest_us > t->decided_us ? earliest_us : t->decided_us;
+    assert(t->pending > 0);
+    t->pending--;
+    if (t->pending == 0 && !(txn_is_waiting(t) && (t->two_phase.releases || t->two_phase.releases_at)))
+        txn_finish(a, xid, t);
 }
 
 /* Its try was never due: two_phase.c. */
 static bool left_alone(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i)
 {
-    return t->two_phase.execute && branch_progress_kept(a->txn, xid, i);
+    return t->execute && branch_progress_kept(a->txn, xid, i);
 }
 
 /* The first call of a branch is due.  A row says so where that does not follow from the head:
@@ -52,9 +51,9 @@ static void due_put(struct apply *a, struct assent_bytes xid, const struct txn *
 {
     assert(due_us >= a->now_us); /* the executor does not look back */
     work_put(a, due_us, xid, name, op, 0, t->token, i);
-    if (t->message.delayed)
+    if (txn_holds_calls(t))
         work_hold(a->txn, due_us, xid, name);
-    if (due_us == phase_two_due_us(t))
+    if (due_us == txn_find_due_us(t))
         return;
     struct branch_progress before;
     (void)branch_progress_read(a->txn, xid, i, &before);
@@ -86,7 +85,7 @@ bool phase_two_aside(const struct txn *t, const struct branch_plan *plan)
 static bool goes_up(const struct txn *t)
 {
     return t->order == TXN_FORWARD ||
-           ((t->order == TXN_REGISTERED || t->two_phase.orders_confirms) && phase_two_op(t) == SM_OP_CONFIRM);
+           ((t->order == TXN_REGISTERED || t->orders_confirms) && phase_two_op(t) == SM_OP_CONFIRM);
 }
 
 /* The next branch with something to call, from `i` on in the transaction's order, is due. */
@@ -138,7 +137,8 @@ static uint32_t all_put(struct apply *a, struct assent_bytes xid, const struct t
     return planned;
 }
 
-void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t)
+/* It is decided for rollback and has children: make only the released branches due. */
+static void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     t->waits_for = TXN_WAIT_CHILDREN;
     t->two_phase.releases = a->level >= LEVEL_STEPS;
@@ -182,12 +182,13 @@ bool phase_two_may_hold_confirms(struct apply *a, struct assent_bytes xid, const
     return false;
 }
 
-bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t)
+/* It is decided.  If confirms of steps must wait, make only the released branches due, and return true. */
+static bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     if (t->status != TXN_COMMITTING || !phase_two_may_hold_confirms(a, xid, t))
         return false;
     t->two_phase.releases = true;
-    const uint32_t released = all_put(a, xid, t, SM_OP_CONFIRM, phase_two_due_us(t), SELECT_RELEASED);
+    const uint32_t released = all_put(a, xid, t, SM_OP_CONFIRM, txn_find_due_us(t), SELECT_RELEASED);
     t->two_phase.releases = released > 0;
     if (released == 0 && !nest_find_unfinished(a->txn, xid, t, NULL)) {
         t->two_phase.finish_ms = 0;
@@ -198,7 +199,8 @@ bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct tx
     return true;
 }
 
-bool phase_two_holds_confirms(const struct txn *t)
+/* The cursor then counts the calls that are held. */
+static bool phase_two_holds_confirms(const struct txn *t)
 {
     return t->status == TXN_COMMITTING && t->waits_for == TXN_WAIT_TREE;
 }
@@ -218,7 +220,7 @@ bool phase_two_resume_confirms(struct apply *a, struct assent_bytes xid, struct 
 void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     enum sm_op op = phase_two_op(t);
-    int64_t due_us = phase_two_due_us(t) > a->now_us ? phase_two_due_us(t) : a->now_us;
+    int64_t due_us = txn_find_due_us(t) > a->now_us ? txn_find_due_us(t) : a->now_us;
     assert(t->pending > 0);
     if (!txn_in_order(t)) {
         uint32_t planned = all_put(a, xid, t, op, due_us, SELECT_ALL);
@@ -229,6 +231,37 @@ void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
     if (t->steps || (t->order == TXN_REGISTERED && op == SM_OP_CONFIRM))
         all_put(a, xid, t, op, due_us, SELECT_ASIDE);
     turn_put(a, xid, t, op, goes_up(t) ? 0 : t->branches - 1, due_us);
+}
+
+void phase_two_carry_out(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->status == TXN_ROLLING_BACK && t->children > 0)
+        phase_two_await_children(a, xid, t);
+    else if (t->pending == 0)
+        txn_finish(a, xid, t);
+    else if (!phase_two_hold_confirms(a, xid, t))
+        phase_two_begin(a, xid, t);
+}
+
+bool phase_two_is_turn(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan)
+{
+    return !txn_in_order(t) || ordinal == t->cursor || phase_two_aside(t, plan);
+}
+
+void phase_two_derive_progress(const struct txn *t, const struct branch_plan *plan, uint32_t ordinal,
+                               struct branch_progress *p)
+{
+    if (txn_is_waiting(t) && !phase_two_is_released(t, plan))
+        return;
+    enum sm_op op = phase_two_op(t);
+    if (plan->url[op].size == 0) {
+        branch_move(p, branch_doing(op));
+        branch_move(p, branch_done(op));
+        p->finished_us = t->decided_us;
+    } else if (phase_two_is_turn(t, ordinal, plan)) {
+        branch_move(p, branch_doing(op));
+        p->next_due_us = txn_stands(t) == t->status ? txn_find_due_us(t) : 0;
+    }
 }
 
 void phase_two_done(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal)

@@ -3,13 +3,10 @@
 #ifndef STATEMACHINE_PHASE_TWO_H
 #define STATEMACHINE_PHASE_TWO_H
 
-#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/report.h"
 
 /* The operation that follows from the decision, also while the transaction is suspended. */
 enum sm_op phase_two_op(const struct txn *t);
-/* When the first calls are due: at the decision; of a delayed message not before its time, and of branches
- * that the application commits itself when it had time to do so. */
-int64_t phase_two_due_us(const struct txn *t);
 /* Is the branch called while the others wait, as for the transaction's children?  A prepared one is: no child can
  * have seen its work, and its locks would last for as long as any of their services is down. */
 bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
@@ -17,19 +14,21 @@ bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
  * all but the declared steps of a parallel transaction, and for Seata's branches of type AT at a commit, because
  * those have committed already, and only forget how to take it back. */
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan);
-/* It is decided for rollback and has children: make only the released branches due.  Does not save. */
-void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* Has its turn come? */
+bool phase_two_is_turn(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan);
+/* The progress of a branch of which nothing was reported since the decision. */
+void phase_two_derive_progress(const struct txn *t, const struct branch_plan *plan, uint32_t ordinal,
+                               struct branch_progress *p);
+/* It is decided: plan what need not wait, or finish it.  Does not save. */
+void phase_two_carry_out(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* If a restore of its AT branches keeps failing, release those of its ancestors (restores.c).  Saves them. */
+void phase_two_release_ancestors(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* If it still waits for its children, make the restores of its AT branches due, unless a service must
  * come first.  False: nothing has changed.  Does not save. */
 bool phase_two_release_at(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Does it confirm steps?  Those may read what its prepared branches and its descendants have written. */
 bool phase_two_may_hold_confirms(struct apply *a, struct assent_bytes xid, const struct txn *t);
-/* It is decided.  If such confirms must wait, make only the released branches due, and return true.  Does not
- * save. */
-bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t);
-/* Whether it is in that state.  The cursor then counts the calls that are held. */
-bool phase_two_holds_confirms(const struct txn *t);
-/* Make them due if all that they wait for has ended.  False: nothing has changed.  Does not save. */
+/* Make such confirms due if all that they wait for has ended.  False: nothing has changed.  Does not save. */
 bool phase_two_resume_confirms(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Make what is to be called for the decision due; something is pending.  Moves the cursor; does
  * not save. */

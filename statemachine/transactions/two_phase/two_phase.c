@@ -66,7 +66,7 @@ static bool turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, ui
 void try_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     struct branch_plan plan;
-    assert(t->two_phase.execute && t->status == TXN_RUNNING && t->pending == 0);
+    assert(t->execute && t->status == TXN_RUNNING && t->pending == 0);
     for (uint32_t i = 0; i < t->branches; i++) {
         bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
@@ -81,7 +81,7 @@ void try_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
 
 void try_settle(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    assert(t->two_phase.execute);
+    assert(t->execute);
     if (t->status == TXN_RUNNING && t->pending == 0 && t->open_children == 0)
         txn_vote(a, xid, t);
 }
@@ -98,21 +98,6 @@ void try_done(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t 
         branch_progress_put(a->txn, xid, t->cursor, t, &turn);
     }
     try_settle(a, xid, t);
-}
-
-bool try_ahead(struct store_txn *store, struct assent_bytes xid, const struct txn *t, uint32_t *ordinal)
-{
-    struct branch_plan plan;
-    if (txn_stands(t) != TXN_RUNNING || !t->two_phase.execute || t->order != TXN_TRIES)
-        return false;
-    for (uint32_t i = t->cursor + 1; i < t->branches; i++) {
-        bool there = branch_plan_load_head(store, xid, i, &plan);
-        assert(there);
-        *ordinal = i;
-        if (plan.url[SM_OP_TRY].size > 0)
-            return database_of(plan.url[SM_OP_TRY]).size > 0;
-    }
-    return false;
 }
 
 /* The branch that was perhaps tried although the log says nothing of it; UINT32_MAX: there is none. */

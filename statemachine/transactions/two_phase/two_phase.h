@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_TWO_PHASE_H
 #define STATEMACHINE_TWO_PHASE_H
 
-#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/report.h"
 
 /* Take the report of a try. */
 void try_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal,
@@ -14,9 +14,6 @@ void try_begin(struct apply *a, struct assent_bytes xid, struct txn *t);
 void try_done(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal);
 /* All tries are done and no child is undecided: vote.  Does not save. */
 void try_settle(struct apply *a, struct assent_bytes xid, struct txn *t);
-/* The database whose try comes after the one under way, while the transaction is undecided.  False: the next
- * try is a service's, or there is none. */
-bool try_ahead(struct store_txn *store, struct assent_bytes xid, const struct txn *t, uint32_t *ordinal);
 /* The decision ends the tries: their work and rows go; on the way `back` those that were not
  * due stay alone.  The head still has the status before it. */
 void try_end(struct apply *a, struct assent_bytes xid, struct txn *t, bool back);

@@ -7,7 +7,7 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/shared/timer.h"
-#include "statemachine/transactions/message/ordering.h"
+#include "statemachine/transactions/delivery/outbox_table.h"
 
 /* The oldest steps of a key give way; their compensations have long been read. */
 static constexpr size_t STEPS_MAX = 1024;
