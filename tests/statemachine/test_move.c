@@ -465,7 +465,7 @@ static void shared_numbers_never_repeat(void **state)
     OK(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c','count':9}"));
     OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
     OK(run(&a, COMMAND_VERSION_INCREMENT, "{'node':'n'}"));
-    OK(run(&a, COMMAND_FEATURE_LEVEL, "{'level':%u}", LEVEL_NAMESPACE_CLOCKS));
+    OK(run(&a, COMMAND_FEATURE_LEVEL, "{'level':%u}", LEVEL_NEWEST));
     OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'t'}"));
     OK(run(&a, COMMAND_FREEZE, "{'xid':'t','resource':'r'}"));
     const uint64_t token = sm_uint(&a, "token");
