@@ -33,8 +33,9 @@ def create_npm_packages(archive: Archive, work: Path, out: Path) -> None:
     manifest = json.loads((work / "main/package.json").read_text(encoding="utf-8"))
     cpu = get_architecture().replace("amd64", "x64")
     name = f"assent-server-linux-{cpu}"
-    (work / "main/package.json").write_text(
-        json.dumps({**manifest, "optionalDependencies": {name: archive.version}}, indent=2), encoding="utf-8")
+    # npm looks for this file beside the main package's.  A project that named it itself would require it on every system.
+    manifest["optionalDependencies"] = {name: f"file:{name}-{archive.version}.tgz"}
+    (work / "main/package.json").write_text(json.dumps(manifest, indent=2), encoding="utf-8")
     shutil.copytree(archive.tree, work / name)
     (work / name / "package.json").write_text(json.dumps({
         "name": name, "version": archive.version, "description": f"The programs of assent-server for Linux on {cpu}",

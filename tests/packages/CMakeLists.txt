@@ -14,3 +14,6 @@ add_test(NAME packages_raft_source COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/raft_sour
 set_tests_properties(packages_version packages_setup_plan packages_raft_source
     PROPERTIES TIMEOUT 240 LABELS packages SKIP_RETURN_CODE 77)
 assent_test_cost(10 packages_raft_source)
+
+add_test(NAME packages_npm COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/npm.py ${PROJECT_VERSION})
+set_tests_properties(packages_npm PROPERTIES TIMEOUT 240 LABELS "packages;integration" SKIP_RETURN_CODE 77)

@@ -209,7 +209,7 @@ def check_commands(work):
     """The projects in tests/projects use the packages as libraries."""
     run(sys.executable, "-m", "venv", work / "venv")
     run(work / "venv/bin/pip", "install", "--quiet", "--no-index", find_file("assent_server-*.whl"))
-    run("npm", "install", "--offline", "--no-audit", "--prefix", work, *DIST.glob("assent-server-*.tgz"))
+    run("npm", "install", "--offline", "--no-audit", "--prefix", work, find_file("assent-server-[0-9]*.tgz"))
     for programs in work / "venv/bin", work / "node_modules/.bin":
         with DevelopmentNode(programs / "assentd") as node:
             run(programs / "assentctl", "--endpoints", node.address, "ready")
