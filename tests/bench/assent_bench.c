@@ -151,7 +151,7 @@ static const char usage[] =
     "                     machine of its own; peers: so do our nodes together, and each server of DTM with\n"
     "                     its store (0.05 to 1; needs control groups); default: no limit\n"
     "  --runs N           default 3\n"
-    "  --assentd PATH     program of local clusters; default: beside this one in the build directory\n"
+    "  --assentd PATH     program of local clusters; default: that of this build\n"
     "  --tls              a local cluster with TLS on all links (http, native, txn)\n"
     "  --login            behind --tls: the nodes ask for a login, and each request has one\n"
     "  --than PATH        the assentd to compare with (compare, participants, steady's history)\n"

@@ -7,6 +7,7 @@ add_executable(assent-bench assent_bench.c assent_bench_http.c assent_bench_nati
     assent_bench_capacity.c assent_bench_steady_load.c)
 target_link_libraries(assent-bench PRIVATE test_cluster certs assent assent_codec PkgConfig::LIBUV PkgConfig::JANSSON
     PkgConfig::LIBNGHTTP2 m)
+target_compile_definitions(assent-bench PRIVATE BUILT_ASSENTD="$<TARGET_FILE:assentd>")
 if(TARGET assent_xa_pq AND TARGET assent_xa_mariadb)
     target_sources(assent-bench PRIVATE assent_bench_databases.c assent_bench_bank.c assent_bench_transfer.c
         assent_bench_orphan.c assent_bench_at.c assent_bench_steady.c assent_bench_steady_archive.c

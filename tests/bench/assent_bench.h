@@ -100,10 +100,9 @@ struct bench_address {
 uint32_t bench_addresses(const char *list, struct bench_address *out);
 /* Choose `n` free ports on loopback. */
 void bench_free_addresses(struct bench_address *out, int n);
-/* Remove a folder and what is in it. */
-void bench_remove(const char *dir);
 /* Let the local cluster and all connections to it speak TLS. */
 void bench_tls_begin(void);
+bool bench_has_tls(void);
 /* After that: let the nodes ask for a login, and all connections have one. */
 void bench_login_begin(void);
 /* The header that logs in, with its line's end; "": there are no logins. */
@@ -133,7 +132,7 @@ bool bench_leader(const struct bench_address *endpoints, uint32_t n, uint32_t wa
 struct bench_cluster {
     struct cluster cluster;
     struct {
-        struct bench_address raft, http, native;
+        struct bench_address http, native;
     } nodes[BENCH_NODES];
     char http_list[256], native_list[256];
 };
@@ -141,8 +140,8 @@ struct bench_cluster {
  * 30 s. */
 struct bench_cluster *bench_cluster_start(const struct bench_options *o);
 void bench_cluster_stop(struct bench_cluster *c);
-/* Place of the leader in `nodes`; waits up to `wait_ms`; -1: none. */
-int bench_cluster_leader(struct bench_cluster *c, uint32_t wait_ms);
+/* Place of the leader in `nodes`; dies if there is none. */
+int bench_cluster_leader(struct bench_cluster *c);
 /* Send a request to the leader and repeat it while the cluster cannot serve it yet; dies unless it succeeds.
  * The response is valid until the next call. */
 const char *cluster_request(struct bench_cluster *c, const char *method, const char *path,

@@ -15,14 +15,6 @@
 #define MESSAGES    "assent_transactions{mode=\"MESSAGE\","
 #define COMMITTING  MESSAGES "status=\"COMMITTING\"}"
 
-static int find_leader(struct bench_cluster *c)
-{
-    const int leader = bench_cluster_leader(c, 10000);
-    if (leader < 0)
-        bench_die("no leader");
-    return leader;
-}
-
 static void register_kafka(struct bench_cluster *c, const char *name, const char *address,
                            const char *fencing)
 {
@@ -45,7 +37,7 @@ static double measure_memory_mb(struct bench_cluster *c, int leader)
 /* Returns the leader's largest memory meanwhile. */
 static double await_drained(struct bench_cluster *c)
 {
-    const int leader = find_leader(c);
+    const int leader = bench_cluster_leader(c);
     double peak_mb = 0, before = -1;
     for (uint64_t moved = bench_now(); !bench_stopped();) {
         const char *page = bench_fetch_metrics(c->nodes[leader].http.text);
@@ -124,12 +116,14 @@ static bool drain_backlog(const struct bench_options *o, struct bench_cluster *c
     bench_free_addresses(&closed, 1);
     register_kafka(c, "events", closed.text, "require");
     submit_messages(o, c, p, TARGET, o->transactions / 4 + 1, &first);
-    bench_plain_row(o, "leader, a quarter of the backlog", measure_memory_mb(c, find_leader(c)), "MB", 0, "");
+    bench_plain_row(o, "leader, a quarter of the backlog", measure_memory_mb(c, bench_cluster_leader(c)),
+                    "MB", 0, "");
     submit_messages(o, c, p, TARGET, o->transactions - o->transactions / 4, &rest);
     const uint64_t errors = first.r.errors + rest.r.errors, start = bench_now();
     const double count = (double)(first.finished + rest.finished);
     bench_plain_row(o, "backlog", count, "", errors, "");
-    bench_plain_row(o, "leader, the whole backlog", measure_memory_mb(c, find_leader(c)), "MB", 0, "");
+    bench_plain_row(o, "leader, the whole backlog", measure_memory_mb(c, bench_cluster_leader(c)), "MB", 0,
+                    "");
     register_kafka(c, "events", o->kafka, "require");
     bench_plain_row(o, "leader, at most while it drains", await_drained(c), "MB", 0, "");
     bench_plain_row(o, "it drains at", count * 1e9 / (double)(bench_now() - start), "/s", 0, "");

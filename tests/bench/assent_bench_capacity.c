@@ -12,7 +12,6 @@
 #define ALERT_RATIO        0.8
 #define SATURATING_CLIENTS 512
 #define QUOTA_PERIOD_US    100000 /* as in Kubernetes and systemd */
-#define START_MS           30000
 
 static const char *const resources[] = {"loop", "cpu", "calls", "log", "store", "http"};
 #define RESOURCES (sizeof resources / sizeof resources[0])
@@ -23,14 +22,6 @@ static void remove_shares(void)
 {
     for (int i = 0; i < BENCH_NODES; i++)
         bench_share_end(&shares[i]);
-}
-
-static int find_leader(struct bench_cluster *c)
-{
-    const int leader = bench_cluster_leader(c, START_MS);
-    if (leader < 0)
-        bench_die(bench_stopped() ? "interrupted" : "there is no leader");
-    return leader;
 }
 
 /* ---- one load ---- */
@@ -108,7 +99,7 @@ static struct step run_step(const struct bench_options *o, struct steady_load_op
 static struct steady_load_options describe_load(const struct bench_options *o, struct bench_cluster *c,
                                                 const struct participant *p, bool ticks)
 {
-    return (struct steady_load_options){.address = c->nodes[find_leader(c)].http.text,
+    return (struct steady_load_options){.address = c->nodes[bench_cluster_leader(c)].http.text,
                                         .participant = p->address,
                                         .count = UINT32_MAX,
                                         .payload_bytes = o->payload_bytes,
@@ -171,7 +162,7 @@ static bool calibrate(const struct bench_options *o, const char *part, bool tick
     struct bench_cluster *c = bench_cluster_start(&options);
     struct participant *p = participant_start();
     if (own_core)
-        set_cpus(c->cluster.nodes[find_leader(c)].pid, &first);
+        set_cpus(c->cluster.nodes[bench_cluster_leader(c)].pid, &first);
     for (uint32_t i = 0; i < c->cluster.n && strcmp(part, "quota") == 0; i++) {
         shares[i].period_us = QUOTA_PERIOD_US;
         bench_share_begin(&shares[i], (char[]){(char)('1' + i), 0}, o->share > 0 ? o->share : 0.3);

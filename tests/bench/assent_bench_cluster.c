@@ -1,5 +1,4 @@
-/* A cluster of three assentd processes on loopback, and the plain requests that look
- * after it. */
+/* Plain requests, and the clusters of tests/lib/cluster.h with the options of a benchmark. */
 #include "assent_bench.h"
 
 #include <arpa/inet.h>
@@ -11,11 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include "common/directory.h"
 
 #define START_MS_MAX   30000
 #define REQUEST_MS_MAX 300000 /* a snapshot of a large state takes long */
@@ -169,31 +165,6 @@ void bench_free_addresses(struct bench_address *out, int n)
         set_address(&out[i], cluster_ports(1));
 }
 
-static void find_assentd(char *path, size_t size)
-{
-    char self[512];
-    if (running_options->assentd != NULL) {
-        snprintf(path, size, "%s", running_options->assentd);
-        return;
-    }
-    ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
-    self[n > 0 ? n : 0] = '\0';
-    for (int up = 0; up < 3; up++) { /* build/x/tests/bench/assent-bench -> build/x */
-        char *slash = strrchr(self, '/');
-        if (slash != NULL)
-            *slash = '\0';
-        snprintf(path, size, up == 0 ? "%s/assentd" : "%s/node/assentd", self);
-        if (access(path, X_OK) == 0)
-            return;
-    }
-    bench_die("no assentd beside this program; name it with --assentd");
-}
-
-void bench_remove(const char *dir)
-{
-    (void)directory_remove(dir);
-}
-
 void bench_cluster_stop(struct bench_cluster *c)
 {
     if (c == NULL)
@@ -228,20 +199,12 @@ bool cluster_wait_ready(struct bench_cluster *c, int node, uint32_t wait_ms)
     return false;
 }
 
-int bench_cluster_leader(struct bench_cluster *c, uint32_t wait_ms)
+int bench_cluster_leader(struct bench_cluster *c)
 {
-    uint64_t until = bench_now() + wait_ms * 1000000ull;
-    while (bench_now() < until && !bench_stopped()) {
-        for (int i = 0; i < BENCH_NODES; i++) {
-            struct bench_address http;
-            uint64_t id;
-            if (c->cluster.nodes[i].pid > 0 && ask_leader(c->nodes[i].http.text, &id, &http) &&
-                id <= BENCH_NODES && c->cluster.nodes[id - 1].pid > 0)
-                return (int)id - 1;
-        }
-        bench_sleep_ms(20);
-    }
-    return -1;
+    const struct cluster_node *leader = bench_stopped() ? NULL : cluster_leader(&c->cluster);
+    if (leader == NULL)
+        bench_die(bench_stopped() ? "interrupted" : "there is no leader");
+    return (int)leader->id - 1;
 }
 
 const char *cluster_request(struct bench_cluster *c, const char *method, const char *path,
@@ -250,9 +213,7 @@ const char *cluster_request(struct bench_cluster *c, const char *method, const c
     static char body[16384];
     const uint64_t until = bench_now() + REQUEST_MS_MAX * 1000000ull;
     for (;;) {
-        const int leader = bench_cluster_leader(c, START_MS_MAX);
-        if (leader < 0)
-            bench_die("%s %s: %s", method, path, bench_stopped() ? "interrupted" : "there is no leader");
+        const int leader = bench_cluster_leader(c);
         const int status = bench_request(c->nodes[leader].http.text, method, path, content, REQUEST_MS_MAX,
                                          body, sizeof body);
         if (status == 200)
@@ -275,17 +236,15 @@ uint64_t bench_json_number(const char *text, const char *name)
 struct bench_cluster *bench_cluster_start(const struct bench_options *o)
 {
     static bool registered;
-    static char assentd[600];
     static const char *flags[24] = {"--log-level", "warning"};
     uint32_t n = 2 + bench_tls_flags(flags + 2);
     if (o->ca_file != NULL)
         flags[n++] = "--tls-ca-file", flags[n++] = o->ca_file;
     flags[n] = NULL;
     running_options = o;
-    find_assentd(assentd, sizeof assentd);
     struct bench_cluster *c = calloc(1, sizeof *c);
     cluster_init(&c->cluster, o->single_node ? 1 : BENCH_NODES, flags);
-    c->cluster.program = assentd;
+    c->cluster.program = o->assentd != NULL ? o->assentd : BUILT_ASSENTD;
     c->cluster.closed = true; /* the flags say whether it is */
     running[running[0] != NULL] = c;
     if (!registered) {
@@ -293,7 +252,7 @@ struct bench_cluster *bench_cluster_start(const struct bench_options *o)
         registered = true;
     }
     for (int i = 0; i < BENCH_NODES; i++) {
-        set_address(&c->nodes[i].raft, c->cluster.nodes[i].raft);
+        c->cluster.nodes[i].https = bench_has_tls();
         set_address(&c->nodes[i].http, c->cluster.nodes[i].http);
         set_address(&c->nodes[i].native, c->cluster.nodes[i].rpc);
     }

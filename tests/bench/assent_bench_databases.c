@@ -125,9 +125,7 @@ static void cluster_prepare(const struct bench_options *o)
 {
     char body[512];
     bank.cluster = bench_cluster_start(o);
-    bank.leader = bench_cluster_leader(bank.cluster, 10000);
-    if (bank.leader < 0)
-        bench_die("no leader");
+    bank.leader = bench_cluster_leader(bank.cluster);
     snprintf(body, sizeof body,
              "{\"kind\":\"postgresql\",\"address\":\"%s\",\"database\":\"postgres\",\"user\":\"guard\","
              "\"pool\":64}",

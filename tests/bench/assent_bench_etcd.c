@@ -14,6 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/directory.h"
+
 #define ETCD_START_MS 20000
 
 struct bench_etcd {
@@ -56,7 +58,7 @@ static void stop(void)
         }
     }
     if (e != NULL) {
-        bench_remove(e->dir);
+        (void)directory_remove(e->dir);
         free(e);
     }
 }

@@ -35,9 +35,7 @@ static void start_run(struct run *r, const struct bench_options *o, const char *
     r->options.ca_file = participant_ca_file();
     r->participant = participant_start();
     r->cluster = bench_cluster_start(&r->options);
-    r->leader = bench_cluster_leader(r->cluster, 10000);
-    if (r->leader < 0)
-        bench_die("no leader");
+    r->leader = bench_cluster_leader(r->cluster);
     r->address = r->cluster->nodes[r->leader].http.text;
 }
 

@@ -167,10 +167,8 @@ void steady_archive_look_up(struct bench_cluster *c, uint64_t total, bool by_key
 {
     static char body[4 * BENCH_PAYLOAD_MAX];
     unsigned short random[3] = {1, 2, by_key};
-    const int leader = bench_cluster_leader(c, 30000);
+    const int leader = bench_cluster_leader(c);
     memset(out, 0, sizeof *out);
-    if (leader < 0)
-        bench_die("there is no leader");
     while (out->errors < ERRORS_MAX && out->done < MIN(LOOKUPS_MAX, total / 10 + 1) && !bench_stopped()) {
         const struct steady_names names = steady_name_saga((uint64_t)nrand48(random) % total);
         char path[128];

@@ -39,20 +39,12 @@ static double read_cpu_us(const struct bench_cluster *c)
     return us;
 }
 
-static int find_leader(struct bench_cluster *c)
-{
-    const int leader = bench_cluster_leader(c, START_MS);
-    if (leader < 0)
-        bench_die("there is no leader");
-    return leader;
-}
-
 /* Run until options->count requests are acknowledged, or for `seconds`.  Advances options->first. */
 static struct steady_rate run_load(struct bench_cluster *c, struct steady_load_options *options,
                                    double seconds)
 {
     struct steady_rate result = {.memory_bytes = read_largest_memory(c)};
-    const int leader = find_leader(c);
+    const int leader = bench_cluster_leader(c);
     const pid_t leader_pid = c->cluster.nodes[leader].pid;
     const double all_us = read_cpu_us(c), leader_us = bench_used_us(leader_pid);
     options->address = c->nodes[leader].http.text;
@@ -122,7 +114,7 @@ static int evict_file(const char *path, const struct stat *info, int type, struc
 
 static double read_leader_metric(struct bench_cluster *c, const char *name)
 {
-    return bench_read_metric(c->nodes[find_leader(c)].http.text, name);
+    return bench_read_metric(c->nodes[bench_cluster_leader(c)].http.text, name);
 }
 
 static void fill_cluster(struct bench_cluster *c, struct steady_load_options *load, uint64_t stored)

@@ -212,9 +212,7 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
     } else {
         steady_report_progress("%g s without an archive", run->seconds);
     }
-    const int leader = bench_cluster_leader(c, 30000);
-    if (leader < 0)
-        bench_die("there is no leader");
+    const int leader = bench_cluster_leader(c);
     const char *address = c->nodes[leader].http.text;
     run->load = steady_load_start(&(struct steady_load_options){.address = address,
                                                                 .participant = p->address,

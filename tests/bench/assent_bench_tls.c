@@ -39,6 +39,12 @@ void bench_tls_begin(void)
     signal(SIGPIPE, SIG_IGN);
     certs_issue(&certs, "node", "localhost,127.0.0.1", "ca", 24);
     identity = certs_identity(&certs, NULL, "ca");
+    setenv("ASSENT_CA_FILE", certs_cert(&certs, "ca"), 1); /* for the requests of cluster.h */
+}
+
+bool bench_has_tls(void)
+{
+    return identity != NULL;
 }
 
 void bench_login_begin(void)
@@ -46,6 +52,7 @@ void bench_login_begin(void)
     if (identity == NULL)
         bench_die("--login needs --tls before it");
     snprintf(login, sizeof login, "%s%s\r\n", header, token);
+    setenv("ASSENT_TOKEN", token, 1);
     snprintf(login_file, sizeof login_file, "%s/token", certs.dir);
     FILE *out = fopen(login_file, "we");
     if (out == NULL || fputs(token, out) < 0 || fclose(out) != 0)

@@ -255,9 +255,7 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
                      .gid = bench_now(),
                      .gids = o->types};
     l.submit_only = strcmp(l.mode->name, "message-keyed") == 0;
-    int leader = c != NULL ? bench_cluster_leader(c, 10000) : 0;
-    if (leader < 0)
-        bench_die("no leader");
+    int leader = c != NULL ? bench_cluster_leader(c) : 0;
     memset(out, 0, sizeof *out);
     const struct bench_address address = c != NULL ? c->nodes[leader].http : the_peer(o->endpoints);
     l.clients = calloc(o->connections, sizeof *l.clients);
