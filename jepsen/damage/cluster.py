@@ -1,10 +1,11 @@
-"""Nodes on loopback, an HTTP client for them, and what a service manager and an operator do when one exits."""
+"""Concurrent requests to nodes, and what a service manager and an operator do when a node exits."""
 import json
 import os
 import re
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -12,11 +13,13 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, NamedTuple
 
-PATIENCE_S = 120
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/lib"))
+import nodes as launcher  # noqa: E402
+from processes import PATIENCE_S  # noqa: E402
+
 CONNECTIONS = 16
 EXITS_MAX = 5
-OPTIONS = ["--insecure", "--log-presize-mb", "0", "--min-free-mb", "16", "--snapshot-trailing", "10",
-           "--hold-ms", "500", "--drain-ms", "500"]
+OPTIONS = ["--election-ms", "300", "--min-free-mb", "16", "--snapshot-trailing", "10", "--hold-ms", "500", "--drain-ms", "500"]
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("ASSENT_")}
 ERROR_LINE = re.compile(r'^(assentd: .*|.*"level":"error".*)$', re.MULTILINE)
 SANITIZER_LINE = re.compile(r"^.*(ERROR: \w+Sanitizer|runtime error:).*$", re.MULTILINE)
@@ -30,11 +33,6 @@ class Unavailable(Exception):
 
 class Stuck(Exception):
     """The nodes run, but do not serve."""
-
-
-class Programs(NamedTuple):
-    assentd: Path
-    assentctl: Path
 
 
 class Request(NamedTuple):
@@ -78,30 +76,16 @@ def read_response(connection: socket.socket) -> Response:
     return Response(int(received[9:12]), document.get("data") or document.get("error") or {})
 
 
-class Node:
-    def __init__(self, number: int, directory: Path, port: int, command: list[str]) -> None:
-        self.number = number
-        self.data = directory / f"node-{number}"
-        self.log = directory / f"node-{number}.log"
-        self.port = port
-        self.command = [*command, "--id", str(number), "--data", str(self.data), "--http", f"127.0.0.1:{port}"]
-        self.process: subprocess.Popen[bytes] | None = None
+class Node(launcher.Node):
+    process: subprocess.Popen[bytes] | None
+
+    def __init__(self, settings: launcher.Cluster, number: int, ports: list[int]) -> None:
+        super().__init__(settings, number, ports)
         self.connections: list[socket.socket] = []
         self.log_start = 0  # of the current process
         self.exits = 0
         self.refusals = 0  # since it was last ready
-        self.emptied = False
         self.recovering = False
-
-    def start(self, options: list[str]) -> None:
-        self.disconnect()
-        with self.log.open("ab") as log:
-            self.log_start = log.tell()
-            self.process = subprocess.Popen([*self.command, *options], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            env=ENVIRONMENT)
-
-    def read_log(self, start: int = 0) -> str:
-        return self.log.read_bytes()[start:].decode(errors="replace") if self.log.exists() else ""
 
     def disconnect(self) -> None:
         while self.connections:
@@ -112,7 +96,7 @@ class Node:
         responses: list[Response] = []
         try:
             while len(self.connections) < len(requests):
-                self.connections.append(socket.create_connection(("127.0.0.1", self.port), PATIENCE_S))
+                self.connections.append(socket.create_connection(("127.0.0.1", self.ports["http"]), PATIENCE_S))
             for connection, request in zip(self.connections, requests):
                 connection.sendall(request.encode())
             for connection in self.connections[:len(requests)]:
@@ -125,22 +109,20 @@ class Node:
 class Cluster(ExitStack):
     """`members` are the peer ports that the data was created with. `events` collects (result, line of the log)."""
 
-    def __init__(self, programs: Programs, directory: Path, members: list[int], events: list[tuple[str, str]]) -> None:
+    def __init__(self, build: Path, directory: Path, members: list[int], events: list[tuple[str, str]]) -> None:
         super().__init__()
-        self.programs = programs
+        self.build = build
         self.directory = directory
         self.events = events
         self.options: list[str] = []
         self.memory_mb = 1  # gives tables of 128 KiB, and compactions after a few writes
-        self.members = ",".join(f"{number}=127.0.0.1:{port}" for number, port in enumerate(members, 1))
-        self.nodes: list[Node] = []
         directory.mkdir(parents=True, exist_ok=True)
-        for number, port in enumerate(members, 1):
-            # Nobody connects to a sole member, so copies of it can run at the same time.
-            peer_port = port if len(members) > 1 else reserve_port(self)
-            command = [str(programs.assentd), *OPTIONS, "--raft-listen", f"127.0.0.1:{peer_port}",
-                       "--rpc", f"127.0.0.1:{reserve_port(self)}"]
-            self.nodes.append(Node(number, directory, reserve_port(self), command))
+        settings = launcher.Cluster(build, 0, OPTIONS, env=ENVIRONMENT, folder=directory, peers=members)
+        if len(members) == 1:  # nobody connects to a sole member, so copies of it can run at the same time
+            settings.options += ["--raft-listen", f"127.0.0.1:{reserve_port(self)}"]
+        # free_ports() never gives a port back, and a run starts thousands of clusters.
+        self.nodes = [Node(settings, number, [reserve_port(self) for _ in settings.listeners])
+                      for number in range(1, len(members) + 1)]
         self.callback(self.stop, self.nodes, kill=True)
 
     # ---- the service manager and the operator ----
@@ -151,8 +133,9 @@ class Cluster(ExitStack):
         self.wait_until_ready()
 
     def launch(self, node: Node) -> None:
-        membership = ["--join"] if node.emptied else ["--cluster", self.members]
-        node.start(["--state-memory-mb", str(self.memory_mb), *self.options, *membership])
+        node.disconnect()
+        node.log_start = node.log.stat().st_size if node.log.exists() else 0
+        node.start("--state-memory-mb", self.memory_mb, *self.options)
 
     def stop(self, nodes: Sequence[Node], kill: bool) -> None:
         signal = 9 if kill else 15
@@ -171,11 +154,11 @@ class Cluster(ExitStack):
 
     def empty(self, node: Node) -> None:
         self.stop([node], kill=True)
-        if node.emptied:
+        if node.joins:
             shutil.rmtree(node.data)
         else:
             node.data.rename(f"{node.data}.old")
-        node.emptied = node.recovering = True
+        node.joins = node.recovering = True
         node.exits = node.refusals = 0
         self.launch(node)
 
@@ -278,10 +261,9 @@ class Cluster(ExitStack):
         return done.stderr.strip() if done.returncode != 0 else None
 
     def save_backup(self, node: Node, file: Path) -> str | None:
-        return self.run(self.programs.assentctl, "--endpoints", f"127.0.0.1:{node.port}", "--timeout", "1",
+        return self.run(self.build / "client/ctl/assentctl", "--endpoints", node.address, "--timeout", "1",
                         "snapshot", "save", file)
 
     def restore(self, file: Path) -> str | None:
         (node,) = self.nodes
-        return self.run(self.programs.assentd, "restore", file, "--isolated", "--id", "1", "--data", node.data,
-                        "--cluster", self.members)
+        return self.run(node.program, "restore", file, "--isolated", *node.identify())

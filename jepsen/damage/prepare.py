@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import Cluster, Programs, Request, reserve_port
+from cluster import Cluster, Request, reserve_port
 from model import Client, Model, Wrong
 from targets import count_tables_by_level
 
@@ -118,11 +118,11 @@ def verify_model(client: Client, outdated: Model) -> None:
     raise RuntimeError("an outdated model was not noticed")
 
 
-def prepare(programs: Programs, layout: Layout, directory: Path, seed: int, ports: ExitStack) -> Prepared:
+def prepare(build: Path, layout: Layout, directory: Path, seed: int, ports: ExitStack) -> Prepared:
     members = [reserve_port(ports) for _ in range(layout.nodes)]
     events: list[tuple[str, str]] = []
     model = Model()
-    with Cluster(programs, directory / "stopped", members, events) as cluster:
+    with Cluster(build, directory / "stopped", members, events) as cluster:
         client = Client(cluster, cluster.nodes[0], model, random.Random(seed))
         cluster.options = ["--snapshot-log-entries", "100", "--snapshot-log-mb", "1"]
         cluster.start(cluster.nodes)
@@ -142,6 +142,6 @@ def prepare(programs: Programs, layout: Layout, directory: Path, seed: int, port
         cluster.stop(cluster.nodes, kill=False)
     if events:
         raise RuntimeError(f"without any damage, {events[0][1]}")
-    for log in directory.glob("*/node-*.log"):
+    for log in directory.glob("*/*.log"):
         log.unlink()
     return Prepared(directory, members, model, snapshot_model)

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster import Programs, Stuck, Unavailable, interrupted, reserve_port
+from cluster import Stuck, Unavailable, interrupted, reserve_port
 from model import Wrong
 from prepare import LAYOUTS, Prepared, copy_directory, prepare
 from targets import KINDS, count_tables_by_level
@@ -28,7 +28,6 @@ KEPT_MAX = 20
 class Runner:
     def __init__(self, options: argparse.Namespace, scratch: Path, ports: ExitStack) -> None:
         self.options = options
-        self.programs = Programs(options.build / "node/assentd", options.build / "client/ctl/assentctl")
         self.scratch = scratch
         self.ports = ports
         self.prepared: dict[str, Prepared] = {}
@@ -40,9 +39,9 @@ class Runner:
     def obtain_data(self, layout: str) -> Prepared:
         if layout not in self.prepared:
             directory = self.scratch / layout
-            self.prepared[layout] = prepare(self.programs, LAYOUTS[layout], directory, self.options.seed, self.ports)
+            self.prepared[layout] = prepare(self.options.build, LAYOUTS[layout], directory, self.options.seed, self.ports)
             if self.options.verbose:
-                levels = count_tables_by_level(directory / "stopped/node-1")
+                levels = count_tables_by_level(directory / "stopped/1")
                 print(f"layout {layout}: {len(self.prepared[layout].model.sagas)} sagas, tables by level {levels}")
         return self.prepared[layout]
 
@@ -59,7 +58,7 @@ class Runner:
             exclusive.enter_context(self.locks[plan.layout])
             if interrupted.is_set():
                 return
-            trial = Trial(self.programs, plan, self.obtain_data(plan.layout), directory)
+            trial = Trial(self.options.build, plan, self.obtain_data(plan.layout), directory)
             if LAYOUTS[plan.layout].nodes == 1:  # the data of several nodes contains their ports
                 exclusive.close()
             result = trial.run()

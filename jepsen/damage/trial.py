@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import Cluster, Node, Programs, Request, Stuck, Unavailable, reserve_port
+from cluster import Cluster, Node, Request, Stuck, Unavailable, reserve_port
 from model import CLOCKS, SEQUENCES, Client, Model, Wrong
 from prepare import LAYOUTS, Prepared, copy_directory
 from targets import KINDS, Flip, choose_flip
@@ -54,7 +54,7 @@ def plan_damage(seed: int, number: int, kinds: list[str], layouts: list[str], st
 
 
 class Trial:
-    def __init__(self, programs: Programs, plan: Plan, prepared: Prepared, directory: Path) -> None:
+    def __init__(self, build: Path, plan: Plan, prepared: Prepared, directory: Path) -> None:
         self.plan = plan
         self.prepared = prepared
         self.events: list[tuple[str, str]] = []
@@ -62,7 +62,7 @@ class Trial:
         self.flip: Flip | None = None
         self.rng = random.Random(f"trial {plan.seed} {plan.number}")
         self.model = prepared.model.copy()
-        self.cluster = Cluster(programs, directory, prepared.members, self.events)
+        self.cluster = Cluster(build, directory, prepared.members, self.events)
         self.cluster.memory_mb = 1 if plan.kind == "live.mdb" else self.rng.choice([1, 4, 4])
         nodes = self.cluster.nodes
         self.victim = self.rng.choice(nodes[-2:] if plan.kind == "checkpoint" else nodes)
@@ -213,7 +213,7 @@ class Trial:
 
     def restore(self, file: Path, model: Model, may_refuse: bool) -> None:
         directory = self.cluster.directory / f"restored-{len(self.steps)}"
-        with ExitStack() as ports, Cluster(self.cluster.programs, directory, [reserve_port(ports)], self.events) as copy:
+        with ExitStack() as ports, Cluster(self.cluster.build, directory, [reserve_port(ports)], self.events) as copy:
             copy.memory_mb = 32
             try:
                 if (error := copy.restore(file)) is None:

@@ -28,12 +28,12 @@ ELECTION_MS = 2000
 class Node:
     """`ports` has "http", "rpc" and the cluster's further listeners."""
 
-    def __init__(self, cluster, number):
+    def __init__(self, cluster, number, ports=None):
         self.cluster, self.number, self.process = cluster, number, None
         self.joins = False  # True: --join in place of --cluster
         self.program = f"{cluster.build}/node/assentd"
         self.data, self.log = cluster.folder / str(number), cluster.folder / f"{number}.log"
-        self.ports = dict(zip(cluster.listeners, free_ports(len(cluster.listeners))))
+        self.ports = dict(zip(cluster.listeners, ports or free_ports(len(cluster.listeners))))
 
     @property
     def address(self):
@@ -117,8 +117,9 @@ class Node:
     def check_alive(self):
         assert self.process is None or self.process.poll() is None, f"node {self.number} ended with {self.process.returncode}"
 
-    def read_log(self):
-        return self.log.read_text(encoding="utf-8", errors="replace")
+    def read_log(self, start=0):
+        """From the byte `start` on; empty before the first start."""
+        return self.log.read_bytes()[start:].decode(errors="replace") if self.log.exists() else ""
 
     def request(self, method, path, body=None, headers=None):
         """One attempt.  Returns status and text; the status is 0 without a response.  `body` is a value, or JSON as bytes."""
@@ -151,12 +152,14 @@ class Node:
 
 class Cluster(contextlib.AbstractContextManager):
     """`listeners` names further options that take an address, such as "seata".  `secure` calls secure().  A cluster from a
-    `backup` is opened when it starts, unless it is to stay `closed`."""
+    `backup` is opened when it starts, unless it is to stay `closed`.  `folder` and the ports `peers` are for data
+    that exists already."""
 
-    def __init__(self, build, size=1, options=(), listeners=(), secure=False, backup=None, env=None, closed=False):
+    def __init__(self, build, size=1, options=(), listeners=(), secure=False, backup=None, env=None, closed=False,
+                 folder=None, peers=None):
         self.build, self.options, self.env = os.path.abspath(build), list(options), env
-        self.folder = Path(tempfile.mkdtemp(prefix="assent-cluster-"))
-        self.listeners, self.peers = ["http", "rpc", *listeners], free_ports(size)
+        self.folder = folder or Path(tempfile.mkdtemp(prefix="assent-cluster-"))
+        self.listeners, self.peers = ["http", "rpc", *listeners], peers or free_ports(size)
         self.tls = self.token = None
         self.ca = self.folder / "certs/ca.pem"
         self.companions, self.opens = [], backup is not None and not closed
@@ -197,7 +200,7 @@ class Cluster(contextlib.AbstractContextManager):
         # SIGTERM ends a node that is still starting.
         statuses = {node.wait() for node in running} - {0, -signal.SIGTERM, -signal.SIGKILL}
         for node in self.nodes if failed or statuses else []:
-            print(f"--- node {node.number}\n{node.read_log()[-3000:] if node.log.exists() else ''}")
+            print(f"--- node {node.number}\n{node.read_log()[-3000:]}")
         shutil.rmtree(self.folder)
         assert failed or not statuses, f"nodes ended with {statuses}"
 
