@@ -24,7 +24,7 @@ from upgrade import check_alive, check_digests  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 FIRST = f"{HERE}/1e1f2d0"  # 0.1
-LATER = ["51ad4fd", "563c213", "48c2440", "55c3a71", "b54dd95", "bb0c6e7"]  # 0.1 to 0.6
+LATER = ["51ad4fd", "563c213", "48c2440", "55c3a71", "b54dd95", "bb0c6e7", "1c3d7f3"]  # 0.1 to 0.7
 NAME = ["--cluster-name", "museum"]
 DUE_TIMES = (".deadlineUs", ".nextDueUs", ".nextQueryUs", ".nextCallbackUs", ".acknowledgeUs", ".next_cron_time")
 
@@ -93,6 +93,8 @@ def compare(was, now, where):
             compare(*pair, f"{where} [{i}]")
     elif was and now and where.endswith(DUE_TIMES):  # no time passes for them until the nodes have started
         assert abs(parse_seconds(now) - parse_seconds(was)) < 2 * PATIENCE_S, f"{where} was {was}, and is {now}"
+    elif where.endswith(".current .untilMs"):  # likewise
+        assert abs(now - was) < 2000 * PATIENCE_S, f"{where} was {was}, and is {now}"
     else:
         assert was == now, f"{where} was {was}, and is {now}"
 
