@@ -425,6 +425,7 @@ struct sm_event {
     struct assent_bytes traceparent; /* of the last STATUS: as given with the begin */
     int64_t created_us;              /* of STATUS: when it began, on the scale of `elapsed_us` */
     const char *mode, *status, *op;  /* NULL where there is none */
+    const char *counted_as;          /* of STATUS: PROCESS, CALL, or else the mode */
     const char *flag;                /* of STATUS: the transaction's outcome; NULL: none */
     enum sm_outcome outcome;
     uint32_t attempts; /* of CALL: calls of this operation so far */

@@ -62,12 +62,15 @@ static void show_head(struct piece txn)
         if (!is_empty(piece_member(txn, names[i])))
             width = MAX(width, (int)strlen(names[i]));
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        static const char steps[] = "\"saga of declared steps\"", process[] = "\"process\"";
+        static const char steps[] = "\"saga of declared steps\"", process[] = "\"process\"",
+                          call[] = "\"call of a process\"";
         struct piece value = piece_member(txn, names[i]);
         if (strcmp(names[i], "mode") == 0 && piece_member(txn, "sagaSteps").size > 0)
             value = piece_of(steps, strlen(steps));
         if (strcmp(names[i], "mode") == 0 && piece_member(txn, "process").size > 0)
             value = piece_of(process, strlen(process));
+        if (strcmp(names[i], "mode") == 0 && piece_member(txn, "call").size > 0)
+            value = piece_of(call, strlen(call));
         if (!is_empty(value))
             show_field(names[i], width, value);
     }

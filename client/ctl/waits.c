@@ -65,6 +65,8 @@ void waits_add_reasons(const struct ctl *ctl, json_t *rows)
             (void)json_object_set_new(row, "mode", json_string("STEPS"));
         if (!ctl->json && json_is_true(json_object_get(row, "process")))
             (void)json_object_set_new(row, "mode", json_string("PROCESS"));
+        if (!ctl->json && json_is_true(json_object_get(row, "call")))
+            (void)json_object_set_new(row, "mode", json_string("CALL"));
     }
     json_decref(waits);
     json_decref(reasons);

@@ -17,7 +17,7 @@
 #define WORDS_PROTOCOL   "http json-rpc"
 #define WORDS_CALL_ORDER "parallel forward reverse"
 /* In the order of enum sm_wait_reason, from SM_WAIT_APPLICATION on. */
-#define WORDS_KIND WORDS_MODE " PROCESS"
+#define WORDS_KIND WORDS_MODE " PROCESS CALL"
 #define WORDS_WAITING_FOR                                                                                    \
     "APPLICATION OPERATOR LOCK CHILD PARENT ORDERING_KEY ACKNOWLEDGEMENT SIGNAL SLEEP DELAY CALL"
 #define WORDS_ON_FAILURE    "compensate retry suspend"

@@ -179,8 +179,8 @@ static int write_page(struct archive_read *read, const struct listing *l, struct
     "($12::text is null or status = any (string_to_array($12, ','))) "                                       \
     "and ($13::text is null or outcome = any (string_to_array($13, ','))) "                                  \
     "and ($14::text is null or mode = $14) and ($15::text is null or business_type = $15) "                  \
-    "and ($21::text is null or $21 = case when details ? 'sagaSteps' then 'SAGA' "                           \
-    "when details ? 'process' then 'PROCESS' else mode end) "                                                \
+    "and ($21::text is null or $21 = case when details ? 'call' then 'CALL' "                                \
+    "when details ? 'sagaSteps' then 'SAGA' when details ? 'process' then 'PROCESS' else mode end) "         \
     "and ($19::text is null or details ->> 'owner' = $19) "                                                  \
     "and ($20::text is null or strpos(lower((details ->> 'reason') collate \"C\"), "                         \
     "lower($20 collate \"C\")) > 0 or strpos(lower((details ->> 'lastError') collate \"C\"), "               \

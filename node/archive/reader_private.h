@@ -96,7 +96,7 @@ uint64_t record_get_uint(const struct codec_node *record, const char *name);
 #define TXN_HEAD_NAMES                                                                                       \
     "xid status stands outcome mode businessType businessKey owner reason branchCount pendingCount "         \
     "timeoutMs retryBaseMs retryCapMs retryFactor retryJitter createdUs deadlineUs decidedUs finishedUs "    \
-    "token failures lastError sagaSteps process"
+    "token failures lastError sagaSteps process call"
 /* A listing leaves these members in the database. */
 #define TXN_HEAD_SQL "(details - '{timeline,customData,steps,data,result}'::text[])::text"
 

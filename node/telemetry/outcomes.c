@@ -38,7 +38,7 @@ static void on_event(void *data, const struct sm_event *e)
     const enum outcome outcome = outcome_of(e);
     if (outcome == OUTCOME_NR)
         return;
-    struct breakdown_labels labels = {.business_type = e->business_type, .detail = bytes_of(e->mode)};
+    struct breakdown_labels labels = {.business_type = e->business_type, .detail = bytes_of(e->counted_as)};
     (void)scoped_name(e->xid, &labels.ns);
     os->count[outcome]++;
     breakdown_count(&os->transactions, labels, outcome, e->elapsed_us - e->created_us,

@@ -19,7 +19,7 @@ const struct txn_kind txn_kinds[TXN_KIND_NR] = {
                             &caller_views,       &two_phase_storage,   &no_own_state},
     [TXN_KIND_CALL]      = {&call_traits,        &caller_decisions,    &caller_relatives,
                             &two_phase_branches, &call_query,          &caller_actions,
-                            &caller_views,       &call_storage,        &no_own_state},
+                            &call_views,         &call_storage,        &no_own_state},
     [TXN_KIND_SAGA]      = {&saga_traits,        &saga_decisions,      &saga_relatives,
                             &saga_branches,      &no_own_call,         &saga_actions,
                             &saga_views,         &saga_storage,        &no_own_state},

@@ -113,11 +113,14 @@ void txn_move(struct txn *t, enum txn_status to)
 
 void txn_tell(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
+    const struct txn_kind *kind = txn_get_kind(t);
+    const bool is_of_process = kind->traits->has_calls || kind->traits->is_tree_top;
     struct sm_event event = {
         .kind = SM_EVENT_STATUS,
         .xid = xid,
         .business_type = t->business_type,
         .mode = txn_mode_name(t->mode),
+        .counted_as = is_of_process ? kind->views->name(t) : txn_mode_name(t->mode),
         .status = txn_status_name(t->status),
         .flag = t->outcome != TXN_OUTCOME_NONE ? txn_outcome_name(t->outcome) : NULL,
         .detail = t->reason,

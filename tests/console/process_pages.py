@@ -106,6 +106,7 @@ def assentctl_operates_on_processes_and_both_show_a_failure(w: World) -> None:
             await_text(xid, "SIGNAL: the signal paid")
         assert any({"trip-8", "PROCESS", "SIGNAL"} <= set(row.split())
                    for row in run_ctl(w, "txn", "list", "kind=PROCESS").splitlines())
+        assert any({"trip-8-book", "CALL"} <= set(row.split()) for row in run_ctl(w, "txn", "list", "kind=CALL").splitlines())
         assert "trip-8" not in run_ctl(w, "txn", "list", "overdueMs=1")
         trips.is_changed = True
         run_ctl(w, "process", "signal", "trip-8", "paid", "false", "--reason", "a test")
@@ -116,6 +117,8 @@ def assentctl_operates_on_processes_and_both_show_a_failure(w: World) -> None:
         run_ctl(w, "process", "cancel", "trip-9", "--reason", "a test")
         await_text("trip-9", "book > reserveSeat was undone")
         shown = await_text("trip-8", "the start was undone")
+    metrics = "".join(node.request("GET", "/metrics")[1] for node in w.cluster.nodes)
+    assert 'mode="PROCESS",outcome=' in metrics and 'mode="CALL",outcome=' in metrics
     places = [shown.index(text) for text in ("the payment was reversed", "book > reserveSeat ran", "the call book has returned",
                                              "the signal paid arrived", "the wait for paid got its signal",
                                              "the signal paid was undone", "reserveSeat was undone", "the start was undone")]

@@ -128,7 +128,7 @@ SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("s
         TEXT("businessType"), TEXT("businessKey"), TEXT("owner"), TEXT("reason"), UINT("branchCount"),       \
         UINT("pendingCount"), UINT("timeoutMs"), RETRIES, TIME("createdUs"), TIME("deadlineUs"),             \
         TIME("decidedUs"), TIME("finishedUs"), UINT("token"), UINT("failures"), TEXT("lastError"),           \
-        WORD_IF("outcome", WORDS_OUTCOME), MAYBE(BOOL, "sagaSteps"), MAYBE(BOOL, "process")
+        WORD_IF("outcome", WORDS_OUTCOME), MAYBE(BOOL, "sagaSteps"), MAYBE(BOOL, "process"), MAYBE(BOOL, "call")
 
 SHAPE(statement, "StatementShown", TEXT("sql"), BOOL("any"));
 SHAPE(story_event, "StoryEvent",

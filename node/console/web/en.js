@@ -875,6 +875,7 @@ export const en = {
     "time.open": "in progress or waiting",
     "mode.steps": "Saga of declared steps",
     "mode.process": "Process",
+    "mode.call": "Call of a process",
     "error.past": "Past error",
     "first.rows": "Only the first {n} are shown.",
     "filter.text": "Error or reason",

@@ -87,10 +87,11 @@ export const nameBranch = (tx, branch) =>
  * As the filter `kind` has it: a transaction of declared saga steps is stored as TCC, and a process as WORKFLOW.
  * @param {any} tx
  */
-export const findKind = (tx) => (tx.sagaSteps ? "SAGA" : tx.process ? "PROCESS" : tx.mode);
+export const findKind = (tx) => (tx.call ? "CALL" : tx.sagaSteps ? "SAGA" : tx.process ? "PROCESS" : tx.mode);
 
 /** @param {any} tx */
-export const nameMode = (tx) => (tx.sagaSteps ? t("mode.steps") : tx.process ? t("mode.process") : tx.mode);
+export const nameMode = (tx) =>
+    tx.call ? t("mode.call") : tx.sagaSteps ? t("mode.steps") : tx.process ? t("mode.process") : tx.mode;
 
 /**
  * Does the manual call its parts steps, and not branches?

@@ -46,7 +46,7 @@ const STATUSES = [
     "ROLLED_BACK",
     "STOPPED",
 ];
-const MODES = ["TCC", "XA", "AT", "SAGA", "MESSAGE", "WORKFLOW", "PROCESS"];
+const MODES = ["TCC", "XA", "AT", "SAGA", "MESSAGE", "WORKFLOW", "PROCESS", "CALL"];
 const NAMES = [
     "attention",
     "scope",

@@ -858,6 +858,7 @@ export const zh = {
     "time.open": "进行中或等待中",
     "mode.steps": "声明式步骤的 Saga",
     "mode.process": "流程",
+    "mode.call": "流程中的调用",
     "error.past": "此前的错误",
     "first.rows": "仅显示前 {n} 项。",
     "filter.text": "错误或原因",

@@ -52,6 +52,24 @@ const struct txn_own_call call_query = {
     .skip = kind_change_nothing,
 };
 
+/* ---- views ---- */
+
+static const char *name_kind(const struct txn *)
+{
+    return "CALL";
+}
+
+const struct txn_views call_views = {
+    .name = name_kind,
+    .find_label = two_phase_find_label,
+    .count_status_pairs = kind_count_no_pairs,
+    .show_status = kind_show_nothing,
+    .count_pairs = caller_count_pairs,
+    .show = txn_show_query,
+    .describe_wait = kind_describe_no_wait,
+    .find_ready_us = kind_find_phase_us,
+};
+
 /* ---- storage ---- */
 
 static bool is_resting(const struct txn *t)

@@ -6,6 +6,7 @@
 
 extern const struct txn_traits call_traits;
 extern const struct txn_own_call call_query;
+extern const struct txn_views call_views;
 extern const struct txn_storage call_storage;
 
 #endif /* STATEMACHINE_CALL_KIND_H */

@@ -153,7 +153,7 @@ const struct txn_actions caller_actions = {
 
 /* ---- views ---- */
 
-static uint32_t count_pairs(struct store_txn *, struct assent_bytes, const struct txn *)
+uint32_t caller_count_pairs(struct store_txn *, struct assent_bytes, const struct txn *)
 {
     return TXN_QUERY_PAIRS;
 }
@@ -163,7 +163,7 @@ const struct txn_views caller_views = {
     .find_label = two_phase_find_label,
     .count_status_pairs = kind_count_no_pairs,
     .show_status = kind_show_nothing,
-    .count_pairs = count_pairs,
+    .count_pairs = caller_count_pairs,
     .show = txn_show_query,
     .describe_wait = kind_describe_no_wait,
     .find_ready_us = kind_find_phase_us,

@@ -12,5 +12,6 @@ extern const struct txn_views caller_views;
 
 /* For calls. */
 bool caller_is_query_pending(const struct txn *t);
+uint32_t caller_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 
 #endif /* STATEMACHINE_CALLER_KIND_H */
