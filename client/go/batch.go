@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -159,13 +160,25 @@ type conclusion struct {
 	Committed bool   `json:"committed"`
 }
 
-func (c *Client) conclude(ctx context.Context, key rowKey, wait time.Duration) {
+// checkConclusion takes the response to a conclusion.
+func checkConclusion(state State, err error) error {
+	if err == nil && (state.Outcome != "" || slices.Contains([]string{"ROLLING_BACK", "ROLLED_BACK", "STOPPED"}, state.Status)) {
+		return errors.New(strings.TrimSpace("its status is " + state.Status + " " + state.Outcome))
+	}
+	return err
+}
+
+func (c *Client) conclude(ctx context.Context, key rowKey, wait time.Duration) error {
 	r := request{method: http.MethodPost, path: concludePath, body: conclusion{key.xid, key.branch, true}}
 	if wait > 0 || c.test != nil { // a node is not idle while a conclusion is queued
+		var state State
 		awaited := r
-		awaited.wait, awaited.isUrgent = wait, true
-		if c.send(ctx, awaited) == nil {
-			return
+		awaited.wait, awaited.isUrgent, awaited.data = wait, true, &state
+		err := c.send(ctx, awaited)
+		if wait > 0 && (err == nil || hasCode(err, "TXN_NOT_FOUND")) {
+			return checkConclusion(state, err)
+		} else if err == nil {
+			return nil
 		}
 	}
 	if encoded, err := c.encode(ctx, r); err == nil {
@@ -174,6 +187,7 @@ func (c *Client) conclude(ctx context.Context, key rowKey, wait time.Duration) {
 		defer c.queue.mu.Unlock()
 		c.enqueue(&member{encodedRequest: encoded}, false)
 	}
+	return nil
 }
 
 // repeatConclusion may fail, since the cluster then queries the caller's row.

@@ -65,7 +65,8 @@ type caller[Tx any] struct {
 }
 
 // Transaction runs work in a database transaction, whose commit decides all steps that work calls with its
-// context, here and in other services. Without a step it never contacts the cluster.
+// context, here and in other services. It contacts the cluster only for a step, or for a joined
+// request whose method may change something; see Outside.
 //
 // If work, a step or the commit fails, the error is an *OutcomeError that matches the cause and ErrRolledBack. It
 // matches ErrUnknown instead if any work may have committed. When ctx ends, Transaction no longer waits for the
@@ -143,26 +144,22 @@ func (c *caller[Tx]) run(ctx context.Context, options callerOptions, plan localP
 
 // prepareDecision makes sure that the cluster will follow the local commit.
 func (c *caller[Tx]) prepareDecision(ctx context.Context) error {
+	c.update(func(p *progress) {
+		if p.needsClaims && !p.mayHaveBegun { // the claims begin it, and without work it has no time limit
+			p.mayHaveBegun, p.deadline = true, time.Time{}
+		}
+	})
 	known := c.claimRequests(ctx)
-	needsDelegation := known.needsDelegation && !c.isCall
-	switch {
-	case known.failure != nil || !known.needsDecision:
+	if known.failure != nil || !known.needsDecision {
 		return known.failure
-	case !known.hasBegun:
-		if hasRow, err := c.tryRow(ctx); !hasRow {
-			return err
-		}
-	case time.Now().After(known.deadline):
+	} else if time.Now().After(known.deadline) {
 		return errors.New("assent: the timeout of the transaction has passed")
-	default:
-		if err := c.insertRow(ctx, !needsDelegation); err != nil {
-			return err
-		}
 	}
-	if needsDelegation {
-		return c.delegate(ctx)
+	needsDelegation := known.needsDelegation && !c.isCall
+	if err := c.insertRow(ctx, !needsDelegation); err != nil || !needsDelegation {
+		return err
 	}
-	return nil
+	return c.delegate(ctx)
 }
 
 // insertRow precedes a delegation, so that the cluster's query waits for the row's lock.
@@ -198,40 +195,6 @@ func (c *caller[Tx]) reviewTable(err error) error {
 	return err
 }
 
-// tryRow does without a row if the transaction cannot have one, because it is read-only or has no service URL.
-func (c *caller[Tx]) tryRow(ctx context.Context) (hasRow bool, err error) {
-	l := c.local
-	if err := c.service.checkCallbacks(ctx); err != nil {
-		return false, c.proveAbsence(ctx, err)
-	}
-	if err := l.runLast(ctx); err != nil {
-		return false, err
-	}
-	if _, err := l.exec(ctx, "savepoint assent_row"); err != nil {
-		return false, err
-	}
-	if err = c.insertRow(ctx, false); err == nil {
-		return true, nil
-	}
-	if _, lost := l.exec(ctx, "rollback to savepoint assent_row"); lost != nil {
-		return false, err
-	}
-	return false, c.proveAbsence(ctx, err)
-}
-
-// proveAbsence lets a caller without a row commit only if the cluster does not know its transaction.
-func (c *caller[Tx]) proveAbsence(ctx context.Context, cause error) error {
-	incarnation, err := c.askIncarnation(ctx)
-	if hasCode(err, "TXN_NOT_FOUND") {
-		c.update(func(p *progress) { p.needsDecision = false })
-		return nil
-	} else if err != nil {
-		return err
-	}
-	c.update(func(p *progress) { p.noteBegin(incarnation) })
-	return fmt.Errorf("assent: a called service has run a step, but this caller cannot decide it: %w", cause)
-}
-
 func (c *caller[Tx]) delegate(ctx context.Context) error {
 	query, known := c.describeQuery(), c.read()
 	body := fields{"xid": c.xid, "branch": query.Branch, "incarnation": known.incarnation,
@@ -243,21 +206,13 @@ func (c *caller[Tx]) delegate(ctx context.Context) error {
 	limited, cancel := c.limit(ctx)
 	defer cancel()
 	err := c.cluster.send(limited, request{method: http.MethodPost, path: "/transaction/delegate", body: body, data: &delegation, isUrgent: true})
-	if err == nil || hasCode(err, "TXN_NOT_FOUND") {
-		c.service.hastenProbe()
-	}
-	switch {
-	case hasCode(err, "TXN_NOT_FOUND") && !known.hasBegun:
-		return nil
-	case err != nil:
+	if err != nil {
 		return err
-	case delegation.Status != "PREPARING":
+	}
+	if c.service.hastenProbe(); delegation.Status != "PREPARING" {
 		return errors.New("assent: the cluster has rolled the transaction back")
 	}
-	c.update(func(p *progress) {
-		p.noteBegin("")
-		p.hasConfirms = p.hasConfirms || delegation.HasConfirms
-	})
+	c.update(func(p *progress) { p.hasConfirms = p.hasConfirms || delegation.HasConfirms })
 	return nil
 }
 
@@ -278,13 +233,18 @@ func (c *caller[Tx]) commit(ctx context.Context) error {
 			return c.rollBack(ctx, err)
 		}
 	}
-	if concludes := known.hasBegun && !c.isCall; concludes && known.hasConfirms {
-		c.cluster.conclude(ctx, c.key, confirmWait)
-	} else if concludes {
-		c.cluster.conclude(ctx, c.key, 0)
-	}
-	if known.hasBegun && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
+	if known.needsDecision && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
 		s.background.start(func() { _, _ = s.recordCluster(s.life) }) // the next order and the pruning try again
+	}
+	if !known.hasBegun || c.isCall {
+		return nil
+	}
+	var wait time.Duration
+	if known.hasConfirms {
+		wait = confirmWait
+	}
+	if err := c.cluster.conclude(ctx, c.key, wait); err != nil {
+		return &OutcomeError{c.xid, ErrUnknown, fmt.Errorf("the local transaction has committed, but the cluster cannot vouch for its steps: %w", err)}
 	}
 	return nil
 }

@@ -26,7 +26,8 @@ type fields = map[string]any
 type cluster interface {
 	send(ctx context.Context, r request) error
 	// conclude reports a commit. It waits that long for the confirms, and repeats the report in the background.
-	conclude(ctx context.Context, key rowKey, wait time.Duration)
+	// It fails only if it has waited, and a restore or an operator has intervened.
+	conclude(ctx context.Context, key rowKey, wait time.Duration) error
 }
 
 // request is one to the cluster. The response's data is decoded into data, unless that is nil.
@@ -116,9 +117,9 @@ func (c *Client) encode(ctx context.Context, r request) (encoded *encodedRequest
 		return nil, suggestFixture(errNoNode)
 	}
 	encoded = &encodedRequest{method: r.method, path: r.path, trace: c.readTrace(ctx), wait: r.wait, isUrgent: r.isUrgent,
-		end: time.Now().Add(requestTimeout + r.wait), generation: c.generation.Load()}
+		end: time.Now().Add(requestTimeout + r.wait)}
 	if r.method != http.MethodGet && r.path != concludePath {
-		encoded.key = drawHex(16)
+		encoded.key, encoded.generation = drawHex(16), c.generation.Load()
 	}
 	if r.wait > 0 {
 		encoded.path += fmt.Sprintf("?waitMs=%d", r.wait.Milliseconds())

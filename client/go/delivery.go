@@ -118,7 +118,7 @@ func (s *Service[Tx]) acknowledgeDelivery(ctx context.Context, report Acknowledg
 	err := s.Acknowledge(ctx, report)
 	refusal, ok := errors.AsType[*Error](err)
 	if ok && refusal.isFinal && refusal.Code != "UNAUTHENTICATED" && refusal.Code != "FORBIDDEN" {
-		s.config.getLogger().WarnContext(ctx, "assent: a step is not acknowledged", "op", report.Op, "branch", report.Branch, "xid", report.XID, "error", err)
+		s.config.getLogger().ErrorContext(ctx, "assent: a step is not acknowledged", "op", report.Op, "branch", report.Branch, "xid", report.XID, "error", err)
 		return nil
 	}
 	return err

@@ -8,7 +8,8 @@ import (
 var (
 	// ErrRolledBack reports that a transaction has not committed and never will, so it may be repeated.
 	ErrRolledBack = errors.New("assent: the transaction is rolled back")
-	// ErrUnknown reports that a transaction or request may have taken effect. Do not simply repeat it.
+	// ErrUnknown reports that a transaction or request may have taken effect, or that a transaction has committed
+	// although its steps may not. Do not simply repeat it.
 	ErrUnknown = errors.New("assent: the outcome is unknown")
 	// ErrNoTransaction reports a step that was called without the context of a transaction or a joined request.
 	ErrNoTransaction = errors.New("assent: a step needs the context of Transaction or of a joined request")

@@ -33,7 +33,7 @@ type Invitation struct {
 
 // ListRequestHeaders returns the names that the Header of an Invitation may have. A transport removes older values.
 func ListRequestHeaders() []string {
-	return []string{transactionHeader, deciderHeader, beginHeader, queryHeader}
+	return []string{transactionHeader, deciderHeader, beginHeader, queryHeader, claimsHeader}
 }
 
 // chooseRequestID derives the id within a joined request, so that a copy of that request repeats it.
@@ -60,13 +60,13 @@ func (c *Client) Invite(ctx context.Context, method, target string) (_ *Invitati
 		if err = p.beginWork(); err == nil {
 			p.requests++
 			i.id = t.chooseRequestID(p.requests)
-			p.unvoted = append(p.unvoted, i.id)
+			p.unclaimed = append(p.unclaimed, i.id)
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	i.Context, i.cancel = t.limit(context.WithValue(ctx, transactionKey{}, nil))
+	i.Context, i.cancel = t.limit(Outside(ctx))
 	key := c.config.Keys[0]
 	text := fmt.Sprintf("xid=%s,parent=%s,incarnation=%s,timeoutMs=%d", i.id,
 		strings.ReplaceAll(url.QueryEscape(t.xid), "+", "%20"), known.incarnation, known.countRemainingMs())
@@ -76,6 +76,9 @@ func (c *Client) Invite(ctx context.Context, method, target string) (_ *Invitati
 	}
 	if known.incarnation == "" && t.labels != (labels{}) {
 		i.Header.Set(beginHeader, encodeForm("owner", t.labels.Owner, "businessType", t.labels.BusinessType, "businessKey", t.labels.BusinessKey))
+	}
+	if t.claims != "" && !known.hasClaimed {
+		i.Header.Set(claimsHeader, t.claims)
 	}
 	if query := t.formatQuery(key); query != "" && len(query) <= maxQueryHeaderBytes {
 		i.Header.Set(queryHeader, query)
@@ -112,7 +115,7 @@ func (i *Invitation) End(status int, header http.Header) {
 // settle is End for a response whose body is still needed. The cause says why there is no response.
 func (i *Invitation) settle(status int, header http.Header, cause error) {
 	i.once.Do(func() {
-		failure := i.t.readResponse(i.Context, i.id, i.isSafe, status, header)
+		failure := i.t.readResponse(i.id, i.isSafe, status, header)
 		if cause != nil {
 			failure = cause
 		}
@@ -153,41 +156,35 @@ func (t *transaction) parseReport(id string, status int, header http.Header) (r 
 }
 
 // readResponse returns an error if the response prevents the commit.
-func (t *transaction) readResponse(ctx context.Context, id string, isSafe bool, status int, header http.Header) (err error) {
+func (t *transaction) readResponse(id string, isSafe bool, status int, header http.Header) error {
 	r, isConsistent := t.parseReport(id, status, header)
-	if r.vote == "empty" && r.begun == "" {
-		r.begun = "false"
-	}
-	if isConsistent && r.vote == "commit" && r.begun == "" {
-		if r.begun, err = t.askIncarnation(ctx); hasCode(err, "TXN_NOT_FOUND") && !r.hasRunStep {
-			r.begun, err = "false", nil
-		}
-	}
 	isHeuristic := isConsistent && (r.vote == "heuristic" || (r.vote == "" && r.begun == "" && status/100 == 2 && header != nil))
-	hasVote := isConsistent && r.vote == "commit" && err == nil
+	hasVote := isConsistent && r.vote == "commit"
 	hasLeftNothing := isConsistent && r.begun == "false" && !isHeuristic
 	if !hasLeftNothing && (r.hasRunStep || !hasVote) {
 		t.monitor.countStep()
 	}
 	t.update(func(p *progress) {
 		p.mayHaveBegun, p.isHeuristic = p.mayHaveBegun || !hasLeftNothing, p.isHeuristic || isHeuristic
-		if !isSafe || !hasLeftNothing {
+		p.needsClaims = p.needsClaims || (hasLeftNothing && !isSafe)
+		if !hasLeftNothing {
 			p.needsDecision, p.needsDelegation = true, p.needsDelegation || !t.isConfirmedBy(r.announced)
 		}
 		if form, _ := url.ParseQuery(r.failedStep); form.Has("branch") {
 			p.noteFailedStep(form.Get("branch"), form.Get("message"))
 		}
-		if hasVote {
-			p.noteVote(id)
+		if hasVote && (isSafe || !hasLeftNothing) {
+			p.noteClaim(id)
 		}
 		if hasVote && !hasLeftNothing {
 			p.noteBegin(strings.TrimPrefix(r.begun, "true"))
+			p.hasClaimed = p.hasClaimed || id == t.requestID // a gateway has forwarded this request
 			p.hasRunStep, p.hasConfirms = p.hasRunStep || r.hasRunStep, p.hasConfirms || r.hasConfirms
 		}
 	})
 	switch {
-	case hasVote || hasLeftNothing || err != nil:
-		return err
+	case hasVote || hasLeftNothing:
+		return nil
 	case !isConsistent:
 		return fmt.Errorf("assent: the response to the request %s contradicts itself", id)
 	}

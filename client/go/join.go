@@ -17,6 +17,7 @@ const (
 	deciderHeader     = "Assent-Decided-By"
 	beginHeader       = "Assent-Begin"
 	queryHeader       = "Assent-Query"
+	claimsHeader      = "Assent-Claims"
 
 	voteHeader       = "Assent-Vote"
 	begunHeader      = "Assent-Begun"
@@ -32,6 +33,7 @@ var (
 
 	invitationPattern = regexp.MustCompile(`^(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]+),` +
 		`incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8})),v1=([0-9a-f]{64})$`)
+	claimsPattern = regexp.MustCompile(`^xa-[0-9a-f]{32}\.[0-9a-f]{16}(,xa-[0-9a-f]{32}\.[0-9a-f]{16}){0,30}$`)
 )
 
 // Refusal is a response that the library gives in place of the handler's.
@@ -104,6 +106,12 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 		labels: labels{form.Get("owner"), form.Get("businessType"), form.Get("businessKey")}, queryHeader: header.Get(queryHeader)}
 	if refusal := c.readAnnouncement(t); refusal != nil {
 		return nil, refusal
+	}
+	t.claims = t.requestID + "." + drawHex(8)
+	if earlier := strings.Join(header.Values(claimsHeader), ","); claimsPattern.MatchString(earlier) {
+		t.claims = earlier + "," + t.claims
+	} else if earlier != "" {
+		return nil, &Refusal{http.StatusBadRequest, "the header Assent-Claims is malformed"}
 	}
 	remainingMs, _ := strconv.Atoi(parts[5])
 	t.incarnation, t.deadline = parts[4], time.Now().Add(time.Duration(remainingMs)*time.Millisecond)
@@ -197,6 +205,6 @@ func (j *JoinedRequest) readForwarded(status int, header http.Header) {
 	if !isOurs && (header.Get(begunHeader) == "" || t.read().requests > 0) {
 		return
 	}
-	failure := t.readResponse(j.Context, t.requestID, false, status, header)
+	failure := t.readResponse(t.requestID, false, status, header)
 	t.update(func(p *progress) { p.fail(failure) })
 }

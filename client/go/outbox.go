@@ -15,20 +15,17 @@ import (
 const (
 	createTimeout = 2 * time.Second
 	notifyPause   = 200 * time.Millisecond
-	// After the branch of a step, it names the row which records that the step has sent a message.
-	sentSuffix = "!sent"
-	// Before that branch, it marks a compensation's row, which the leader may discard with that of the step.
-	undoPrefix = "!undo:"
 )
 
 type outboxTable struct{ Table, XIDPrefix string }
 
 type message struct {
-	url           string
-	key           *string
-	headers       map[string]string
-	options       fields
-	isIndependent bool
+	url                         string
+	key                         *string
+	headers                     map[string]string
+	options                     fields
+	isIndependent, isRevocation bool
+	parent, parentBranch        *string // nil unless the message follows a global transaction
 }
 
 // SendOption changes one call of Service.Send.
@@ -49,11 +46,17 @@ func Delay(delay time.Duration) SendOption {
 // transaction does.
 func Independent() SendOption { return func(m *message) { m.isIndependent = true } }
 
+// Revocation declares that a compensation's message only takes back what its step has sent, although it has another
+// URL. It is then discarded with the step's messages. It has no effect outside a compensation.
+func Revocation() SendOption { return func(m *message) { m.isRevocation = true } }
+
 // Send delivers payload to url if and only if tx commits. The payload is sent as JSON, unless it is a []byte; nil
 // with a key is a tombstone. The transaction need not be one that the library has begun.
 //
-// The message of a step waits until the global transaction commits. If it rolls back, the messages of that step's
-// compensation are discarded too, unless a later message of their key has left.
+// The message of a step waits until the global transaction commits, or within a process until its call does. If it is
+// discarded instead, so are the compensation's messages to the same URL, unless a later message of their key has left.
+// A compensation's message to another URL is then parked and flags the transaction, unless it has the option
+// Independent or Revocation.
 func (s *Service[Tx]) Send(ctx context.Context, tx Tx, url string, payload any, options ...SendOption) error {
 	_, err := s.sendRow(ctx, tx, url, payload, options)
 	return err
@@ -141,24 +144,10 @@ func (s *Service[Tx]) sendRow(ctx context.Context, tx Tx, url string, payload an
 	if m.key != nil && !isName(*m.key) {
 		return "", errors.New("assent: the key of a message needs 1 to 128 bytes of UTF-8 without control characters")
 	}
-	var parent, parentBranch *string
-	if marker := (rowKey{l.key.xid, l.key.branch + sentSuffix}); l.role == roleStep && !m.isIndependent {
-		if _, err := l.put(ctx, marker, row{state: stateConfirmed}); err != nil {
-			return "", err
-		}
-		parent, parentBranch = &l.key.xid, &l.key.branch
-	} else if l.role == roleCompensation && !m.isIndependent {
-		// A plain read would take the snapshot, and a locking read of a missing row would block other branches.
-		found, err := l.put(ctx, marker, row{state: stateBarred})
-		hasSent := found.state == stateConfirmed
-		if err != nil || (hasSent && m.key == nil) {
-			return "", err
-		}
-		if hasSent {
-			parent, parentBranch = &l.key.xid, new(undoPrefix+l.key.branch)
-		}
+	if isNeeded, err := l.linkMessage(ctx, &m); err != nil || !isNeeded {
+		return "", err
 	}
-	return s.insertRow(ctx, l, m, payload, parent, parentBranch)
+	return s.insertRow(ctx, l, m, payload)
 }
 
 // isName reports whether the text fits a key, an xid or a branch.
@@ -192,7 +181,7 @@ func encodePayload(payload any, hasKey bool) (text, bytes any, err error) {
 	return string(encoded), nil, err
 }
 
-func (s *Service[Tx]) insertRow(ctx context.Context, l *local[Tx], m message, payload any, parent, parentBranch *string) (string, error) {
+func (s *Service[Tx]) insertRow(ctx context.Context, l *local[Tx], m message, payload any) (string, error) {
 	if ctx.Value(clusterKey{}) != nil && !s.isRecording() { // CheckSteps sends nothing
 		_, _, err := encodePayload(payload, m.key != nil)
 		return drawID("checked-", 6), err
@@ -214,7 +203,7 @@ func (s *Service[Tx]) insertRow(ctx context.Context, l *local[Tx], m message, pa
 	insert := "insert into " + table.Table + " (xid, url, ordering_key, payload, payload_bytes, headers, options, " +
 		"parent, parent_branch) values (?, ?, ?, ?, ?, ?, ?, ?, ?)"
 	if _, err = l.exec(ctx, insert, xid, m.url, m.key, text, bytes, encodeColumn(m.headers), encodeColumn(m.options),
-		parent, parentBranch); err != nil {
+		m.parent, m.parentBranch); err != nil {
 		s.table.forget() // it may have been dropped
 		return "", err
 	}

@@ -36,12 +36,13 @@ func (m *simulation[Tx]) runCallback(op string, step *registration) {
 	}
 }
 
-func (m *simulation[Tx]) conclude(context.Context, rowKey, time.Duration) {
+func (m *simulation[Tx]) conclude(context.Context, rowKey, time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, step := range m.steps {
 		m.runCallback("confirm", step)
 	}
+	return nil
 }
 
 // send confirms no announcement, so the caller delegates.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -27,9 +26,10 @@ type transaction struct {
 	monitor           *Monitor      // of a caller
 	announcement      *announcement // nil unless the caller announces its query
 	queryHeader       string        // of a joined request, which passes it on
+	claims            string        // the ids of a joined request and of those before it, each with the token of its copy
 
-	firstStep sync.Mutex // held while the first step of a joined request is registered
-	isClaimed bool
+	firstStep    sync.Mutex // held while the first step of a joined request is registered
+	hasFirstStep bool
 
 	mu sync.Mutex
 	progress
@@ -55,6 +55,7 @@ type registration struct {
 	XID                  string   `json:"xid"`
 	Branch               string   `json:"branch"`
 	Incarnation          string   `json:"incarnation,omitempty"`
+	Claims               string   `json:"claims,omitempty"`
 	Step                 string   `json:"step,omitempty"`
 	CancelURL            string   `json:"cancelUrl,omitempty"`
 	ConfirmURL           string   `json:"confirmUrl,omitempty"`
@@ -78,19 +79,21 @@ type registered struct {
 type progress struct {
 	deadline        time.Time // zero until it has begun, unless the application has given one
 	incarnation     string
-	needsDecision   bool // it has a step, or a request that counts
+	needsDecision   bool // it has a step, or a response that does not show that nothing has begun
+	needsClaims     bool // a request with an unsafe method has left nothing, but another copy of it may
+	hasClaimed      bool // the cluster has the claims of the joined request
 	mayHaveBegun    bool
 	hasBegun        bool
 	hasRunStep      bool
 	hasConfirms     bool
 	hasStoredQuery  bool
-	needsDelegation bool // a step, or a request that counts, has not confirmed the announcement
+	needsDelegation bool // a step or a response has not confirmed the announcement
 	isRepeated      bool // the joined request has arrived before
 	isHeuristic     bool // work may have committed that no compensation undoes
 	isEnded         bool
 	running         int      // steps and requests
 	requests        int      // so far
-	unvoted         []string // the ids of the requests without a vote to commit, including those in flight
+	unclaimed       []string // the ids of the requests of which an unseen copy may run a step, including those in flight
 	failure         error
 	failedBranch    string
 	failureMessage  string
@@ -107,6 +110,12 @@ func XID(ctx context.Context) string {
 		return t.xid
 	}
 	return ""
+}
+
+// Outside returns a context whose requests do not join the transaction of ctx. It declares that they run no step: a
+// called service refuses any, and the commit then needs no cluster for them.
+func Outside(ctx context.Context) context.Context {
+	return context.WithValue(ctx, transactionKey{}, nil)
 }
 
 // update changes the progress, and returns a copy of it.
@@ -144,8 +153,8 @@ func (p *progress) noteBegin(incarnation string) {
 	}
 }
 
-func (p *progress) noteVote(id string) {
-	p.unvoted = slices.DeleteFunc(slices.Clone(p.unvoted), func(other string) bool { return other == id })
+func (p *progress) noteClaim(id string) {
+	p.unclaimed = slices.DeleteFunc(slices.Clone(p.unclaimed), func(other string) bool { return other == id })
 }
 
 func (p *progress) countRemainingMs() int64 {
@@ -200,6 +209,9 @@ func (t *transaction) register(ctx context.Context, body *registration) (respons
 	if body.XID, body.Incarnation = t.xid, known.incarnation; known.incarnation == "" {
 		body.TransactionTimeoutMs, body.labels = known.countRemainingMs(), t.labels
 	}
+	if !known.hasClaimed {
+		body.Claims = t.claims
+	}
 	if body.Step != "" && !known.hasStoredQuery {
 		body.announcement = t.announcement
 	}
@@ -207,8 +219,14 @@ func (t *transaction) register(ctx context.Context, body *registration) (respons
 	if err == nil && response.XID == "" {
 		err = errors.New("assent: the response to a registration has no xid")
 	}
-	if err == nil && response.XID == t.xid { // within XA it may be that of an outer transaction
-		t.update(func(p *progress) { p.noteBegin(response.Incarnation) })
+	if err == nil {
+		t.update(func(p *progress) {
+			if p.hasClaimed = true; response.XID == t.xid { // within XA it may be that of an outer transaction
+				p.noteBegin(response.Incarnation)
+			}
+		})
+	} else if hasCode(err, "BRANCH_EXISTS") && (body.Step != "" || body.Claims != "") {
+		t.update(func(p *progress) { p.isRepeated = true })
 	}
 	return response, err
 }
@@ -217,13 +235,13 @@ func (t *transaction) register(ctx context.Context, body *registration) (respons
 // its branch, so the cluster refuses a repetition.
 func (t *transaction) registerStep(ctx context.Context, describe func(branch string) *registration) (key rowKey, err error) {
 	t.firstStep.Lock()
-	if t.requestID == "" || t.isClaimed {
+	if t.requestID == "" || t.hasFirstStep {
 		t.firstStep.Unlock()
 		key.branch = "step-" + drawHex(8)
 	} else {
 		defer t.firstStep.Unlock()
 		key.branch = t.requestID
-		defer func() { t.isClaimed = err == nil }()
+		defer func() { t.hasFirstStep = err == nil }()
 	}
 	ctx, cancel := t.limit(ctx)
 	defer cancel()
@@ -235,7 +253,6 @@ func (t *transaction) registerStep(ctx context.Context, describe func(branch str
 		p.hasConfirms = p.hasConfirms || body.ConfirmURL != ""
 		p.hasStoredQuery = p.hasStoredQuery || isConfirmed
 		p.needsDelegation = p.needsDelegation || !isConfirmed
-		p.isRepeated = p.isRepeated || hasCode(err, "BRANCH_EXISTS")
 	})
 	return rowKey{response.XID, key.branch}, err
 }
@@ -255,25 +272,25 @@ func (t *transaction) close(cause error) progress {
 	})
 }
 
-// claimRequests keeps each copy of a request without a vote from running a step. Before a rollback, it only makes
-// sure that the cluster has a transaction which stores that rollback.
+// claimRequests keeps the unseen copies of requests from running a step, and fails the transaction if one has. Before
+// a rollback, it only makes sure that the cluster has a transaction which stores that rollback.
 func (t *transaction) claimRequests(ctx context.Context) progress {
-	for _, id := range t.read().unvoted {
+	for _, id := range t.read().unclaimed {
 		if known := t.read(); !known.mayHaveBegun || (known.failure != nil && known.hasBegun) {
 			break
 		}
 		if _, err := t.register(ctx, &registration{Branch: id}); err != nil {
-			return t.update(func(p *progress) { p.fail(fmt.Errorf("assent: a failed request may have run a step: %w", err)) })
+			return t.update(func(p *progress) { p.fail(explainClaim(err)) })
 		}
-		t.update(func(p *progress) { p.noteVote(id) })
+		t.update(func(p *progress) { p.noteClaim(id) })
 	}
 	return t.read()
 }
 
-// askIncarnation fails with TXN_NOT_FOUND if the transaction has not begun.
-func (t *transaction) askIncarnation(ctx context.Context) (string, error) {
-	var status struct{ Incarnation string }
-	path := "/transaction/status/" + url.PathEscape(t.xid)
-	err := t.cluster.send(ctx, request{method: http.MethodGet, path: path, data: &status, isUrgent: true})
-	return status.Incarnation, err
+func explainClaim(err error) error {
+	if hasCode(err, "BRANCH_EXISTS") {
+		return fmt.Errorf("assent: another copy of a request has run a step, which its response does not show: %w", err)
+	}
+	return fmt.Errorf("assent: the cluster must confirm that no copy of a request has run a step; "+
+		"send a request that never runs one with the context of assent.Outside: %w", err)
 }

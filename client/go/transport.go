@@ -100,11 +100,7 @@ func (b *joinedBody) readTrailers(trailer http.Header) {
 	if trailer.Get("Grpc-Status") == "" { // a response without a message may have only headers
 		trailer = b.response.Header
 	}
-	status, vote := translateGRPCStatus(trailer.Get("Grpc-Status")), trailer
-	if vote.Get(begunHeader) == "" { // as from release 0.6
-		vote = b.response.Header
-	}
-	b.invitation.settle(status, vote, nil)
+	b.invitation.settle(translateGRPCStatus(trailer.Get("Grpc-Status")), trailer, nil)
 }
 
 func (b *joinedBody) Close() error {

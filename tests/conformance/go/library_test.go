@@ -301,3 +301,40 @@ func TestASagaIsSubmittedOrStartedByACommit(t *testing.T) {
 		t.Error(xid, err)
 	}
 }
+
+func TestAnOutageHoldsNoTransactionBeyondItsContext(t *testing.T) {
+	requests, release := make(chan string, 64), make(chan struct{})
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/transaction/step") {
+			requests <- r.URL.Path
+			<-release
+		} else if strings.HasSuffix(r.URL.Path, "/transaction/rollback") {
+			requests <- r.URL.Path
+			<-release
+			_, _ = w.Write([]byte(`{"success":true}`))
+		}
+	}))
+	defer node.Close()
+	db := must(sql.Open("pgx", ""))
+	service := must(assent.NewService(assent.SQL(assent.PostgreSQL, db, db), assent.Config{Endpoints: []string{node.URL},
+		ClusterIdentity: "silent", Keys: []string{strings.Repeat("k", 32)}, URL: node.URL}))
+	defer service.Close()
+	defer close(release)
+	step := assent.Saga(service, "late", func(context.Context, *sql.Tx, int) (int, error) { return 0, nil }, doNothing[int, int])
+	ctx, cancel := context.WithCancel(background)
+	go func() {
+		<-requests
+		cancel()
+	}()
+	err := service.Transaction(ctx, func(ctx context.Context, _ *sql.Tx) error {
+		_, err := step(ctx, 0)
+		return err
+	})
+	if !errors.Is(err, assent.ErrRolledBack) || !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+	// Had Transaction waited for the rollback, all its attempts would have arrived by now.
+	if path := <-requests; !strings.HasSuffix(path, "/rollback") || len(requests) > 0 {
+		t.Error(path, len(requests))
+	}
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,19 +16,27 @@ import (
 )
 
 type action struct {
-	Do      string     `json:"do,omitempty"`
-	ID      string     `json:"id,omitempty"`
-	URL     string     `json:"url,omitempty"`
-	SQL     string     `json:"sql,omitempty"`
-	Send    string     `json:"send,omitempty"`
-	Hook    string     `json:"hook,omitempty"`
-	Key     string     `json:"key,omitempty"`
-	Fail    bool       `json:"fail,omitempty"`
-	Catch   bool       `json:"catch,omitempty"`
-	Await   *bool      `json:"await,omitempty"`
-	Actions []action   `json:"actions,omitempty"`
-	Steps   []sagaStep `json:"steps,omitempty"`
+	Do         string     `json:"do,omitempty"`
+	ID         string     `json:"id,omitempty"`
+	URL        string     `json:"url,omitempty"`
+	SQL        string     `json:"sql,omitempty"`
+	Send       string     `json:"send,omitempty"`
+	Hook       string     `json:"hook,omitempty"`
+	UndoSend   string     `json:"undoSend,omitempty"`
+	Revocation bool       `json:"revocation,omitempty"`
+	Unkeyed    bool       `json:"unkeyed,omitempty"`
+	Outside    bool       `json:"outside,omitempty"`
+	Key        string     `json:"key,omitempty"`
+	Fail       bool       `json:"fail,omitempty"`
+	Catch      bool       `json:"catch,omitempty"`
+	Await      *bool      `json:"await,omitempty"`
+	Actions    []action   `json:"actions,omitempty"`
+	Steps      []sagaStep `json:"steps,omitempty"`
 	command
+}
+
+type note struct {
+	ID string `json:"id"`
 }
 
 type sagaStep struct {
@@ -37,10 +46,10 @@ type sagaStep struct {
 
 type request struct {
 	command
-	ID, Body, Key, Do              string
-	TimeoutMs, KeepSeconds, WaitMs int64
-	Actions                        []action
-	Headers                        map[string]string
+	ID, Body, Key, Do                          string
+	TimeoutMs, DeadlineMs, KeepSeconds, WaitMs int64
+	Actions                                    []action
+	Headers                                    map[string]string
 }
 
 type shop[Tx any] struct {
@@ -51,6 +60,7 @@ type shop[Tx any] struct {
 	seenKeys     sync.Map
 	book         func(context.Context, action) (string, error)
 	hold, charge func(context.Context, action) (struct{}, error)
+	note         func(context.Context, note) (struct{}, error)
 	script       *assent.Process[Tx, script, []string]
 }
 
@@ -72,8 +82,15 @@ func send(ctx context.Context, client *http.Client, method, url, body string, ke
 	return nil
 }
 
-func (s *shop[Tx]) sendEvent(ctx context.Context, tx Tx, url, id, event string) error {
-	return s.service.Send(ctx, tx, url, map[string]string{"id": id, "event": event}, assent.Key("journal"))
+func (s *shop[Tx]) sendEvent(ctx context.Context, tx Tx, url string, a action, event string) error {
+	var options []assent.SendOption
+	if !a.Unkeyed {
+		options = append(options, assent.Key("journal"))
+	}
+	if a.Revocation {
+		options = append(options, assent.Revocation())
+	}
+	return s.service.Send(ctx, tx, url, map[string]string{"id": a.ID, "event": event}, options...)
 }
 
 func (s *shop[Tx]) record(ctx context.Context, tx Tx, a action, event string) error {
@@ -83,12 +100,17 @@ func (s *shop[Tx]) record(ctx context.Context, tx Tx, a action, event string) er
 	}
 	_, err := s.db.Unwrap(tx).Run(ctx, assent.Statement{SQL: statement, Args: []any{a.ID, event}})
 	if err == nil && a.Send != "" {
-		err = s.sendEvent(ctx, tx, a.Send, a.ID, event)
+		err = s.sendEvent(ctx, tx, a.Send, a, event)
 	}
 	if err == nil && a.Hook != "" {
 		err = send(ctx, http.DefaultClient, http.MethodGet, a.Hook, "")
 	}
 	return err
+}
+
+func (s *shop[Tx]) recordCallback(ctx context.Context, tx Tx, a action, event string) error {
+	a.Send = cmp.Or(a.UndoSend, a.Send)
+	return s.record(ctx, tx, a, event)
 }
 
 func (s *shop[Tx]) makeStep(event string) func(context.Context, Tx, action) (struct{}, error) {
@@ -114,7 +136,7 @@ func (s *shop[Tx]) makeAction(event string) func(context.Context, Tx, action) (s
 
 func (s *shop[Tx]) makeCallback(event string) func(context.Context, Tx, assent.Call[action, struct{}]) error {
 	return func(ctx context.Context, tx Tx, call assent.Call[action, struct{}]) error {
-		return s.record(ctx, tx, call.Argument, event)
+		return s.recordCallback(ctx, tx, call.Argument, event)
 	}
 }
 
@@ -123,18 +145,26 @@ func (s *shop[Tx]) declareSteps() {
 		_, err := s.makeStep("book")(ctx, tx, a)
 		return strings.ToUpper(a.ID), err
 	}, func(ctx context.Context, tx Tx, call assent.Call[action, string]) error {
-		return s.record(ctx, tx, call.Argument, "unbook:"+call.Result)
+		return s.recordCallback(ctx, tx, call.Argument, "unbook:"+call.Result)
 	}, assent.FormerNames("reserve"))
 	s.hold = assent.TCC(s.service, "hold", s.makeStep("hold"), s.makeCallback("confirm"), s.makeCallback("cancel"))
 	s.charge = assent.Saga(s.service, "charge", s.makeStep("charge"), func(ctx context.Context, tx Tx, call assent.Call[action, struct{}]) error {
-		return s.record(ctx, tx, call.Argument, fmt.Sprint("refund:", call.HasCommitted))
+		return s.recordCallback(ctx, tx, call.Argument, fmt.Sprint("refund:", call.HasCommitted))
 	}, assent.AlwaysCompensate())
+	s.note = assent.Saga(s.service, "note", func(ctx context.Context, tx Tx, n note) (struct{}, error) {
+		return struct{}{}, s.record(ctx, tx, action{ID: n.ID}, "note")
+	}, func(ctx context.Context, tx Tx, call assent.Call[note, struct{}]) error {
+		return s.record(ctx, tx, action{ID: call.Argument.ID}, "unnote")
+	})
 }
 
 func (s *shop[Tx]) call(ctx context.Context, a action) error {
 	body := map[string]any{"actions": a.Actions}
 	if a.Key != "" {
 		body["key"] = a.Key
+	}
+	if a.Outside {
+		ctx = assent.Outside(ctx)
 	}
 	post := func() error {
 		return send(ctx, s.listed, http.MethodPost, a.URL, string(must(json.Marshal(body))), a.Key)
@@ -178,6 +208,8 @@ func (s *shop[Tx]) runActions(ctx context.Context, tx Tx, actions []action) erro
 			_, err = s.hold(ctx, a)
 		case "charge":
 			_, err = s.charge(ctx, a)
+		case "note":
+			_, err = s.note(ctx, note{a.ID})
 		case "call":
 			err = s.call(ctx, a)
 		case "rpc":
@@ -189,7 +221,7 @@ func (s *shop[Tx]) runActions(ctx context.Context, tx Tx, actions []action) erro
 		case "commit":
 			err = s.commit(ctx, tx)
 		case "send":
-			err = s.sendEvent(ctx, tx, a.URL, a.ID, "order")
+			err = s.sendEvent(ctx, tx, a.URL, a, "order")
 		case "hook":
 			err = send(ctx, s.listed, http.MethodGet, a.URL, "")
 		case "sql":
@@ -219,6 +251,11 @@ func (s *shop[Tx]) order(ctx context.Context, r request) map[string]string {
 	var options []assent.TransactionOption
 	if r.TimeoutMs > 0 {
 		options = append(options, assent.Timeout(time.Duration(r.TimeoutMs)*time.Millisecond))
+	}
+	if r.DeadlineMs > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, toDuration(r.DeadlineMs))
+		defer cancel()
 	}
 	response := map[string]string{"outcome": "committed"}
 	err := s.service.Transaction(ctx, func(ctx context.Context, tx Tx) error {
