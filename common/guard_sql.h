@@ -46,7 +46,7 @@
     "create table if not exists " table " (xid varchar(128), branch varchar(128), "                          \
     "state smallint not null, token bigint not null, calls integer not null default 1, "                     \
     "create_time timestamp with time zone not null default now(), "                                          \
-    "update_time timestamp with time zone not null default now(), primary key (xid, branch))"
+    "update_time timestamp with time zone not null default now(), result text, primary key (xid, branch))"
 /* A further column.  With an asynchronous commit, a crash would lose work that was reported as done. */
 #define GUARD_SQL_DURABLE                                                                                    \
     ", case current_setting('synchronous_commit') when 'off' "                                               \
@@ -67,7 +67,7 @@
     "xid varchar(128) not null, branch varchar(128) not null, "                                              \
     "state smallint not null, token bigint not null, calls int not null default 1, "                         \
     "create_time datetime(6) not null default now(6), "                                                      \
-    "update_time datetime(6) not null default now(6), primary key (xid, branch)"
+    "update_time datetime(6) not null default now(6), result mediumtext, primary key (xid, branch)"
 /* Only MariaDB accepts GUARD_SQL_RETURNING after it. */
 #define GUARD_SQL_MYSQL_PUT(table, xid, branch, state, token)                                                \
     GUARD_SQL_INSERT(table, xid, branch, state, token) " on duplicate key update calls = calls + 1"
@@ -80,7 +80,7 @@
     "create table if not exists " table " (xid text not null, branch text not null, "                        \
     "state integer not null, token integer not null, calls integer not null default 1, "                     \
     "create_time text not null default current_timestamp, "                                                  \
-    "update_time text not null default current_timestamp, primary key (xid, branch))"
+    "update_time text not null default current_timestamp, result text, primary key (xid, branch))"
 #define GUARD_SQL_SQLITE_PUT(table) GUARD_SQL_UPSERT(table, "?1", "?2", "?3", "?4")
 #define GUARD_SQL_SQLITE_SET(table) GUARD_SQL_UPDATE(table, "?3", "?4", "current_timestamp", "?1", "?2")
 

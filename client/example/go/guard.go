@@ -20,7 +20,7 @@ const (
 		xid varchar(128) not null, branch varchar(128) not null, state smallint not null,
 		token bigint not null, calls int not null default 1,
 		create_time datetime(6) not null default now(6),
-		update_time datetime(6) not null default now(6),
+		update_time datetime(6) not null default now(6), result mediumtext,
 		primary key (xid, branch)) engine=InnoDB default charset=utf8mb4 collate=utf8mb4_nopad_bin`
 	putSQL = `insert into assent_branch (xid, branch, state, token) values (?, ?, ?, ?)
 		on duplicate key update calls = calls + 1`

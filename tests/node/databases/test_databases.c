@@ -100,7 +100,7 @@ static void a_test_makes_the_guards_table_or_says_how(void **state)
     world_exec("alter table assent_branch rename to kept");
     expect_advice("clerk", true); /* nor create it */
     expect_advice(user, false);
-    assert_int_equal(world_number("select count(*) from assent_branch"), 0);
+    assert_int_equal(world_number("select count(result) from assent_branch"), 0); /* processes need it */
     world_exec("drop table assent_branch");
     world_exec("alter table kept rename to assent_branch");
 }
