@@ -1,4 +1,4 @@
-/* The query of a message whose sender writes a guard row in a registered database
+/* The query of a stored message whose sender has written a guard row in a registered database
  * (statemachine/transactions/message/outbox.h).  One upsert decides it:
  *
  *     the sender's row is there       its transaction has committed            SUCCESS
@@ -78,50 +78,11 @@ void call_query_outbox(struct databases_request *r, const struct sm_work *work)
     task_start(r, begin_query);
 }
 
-/* ---- setting up ---- */
+/* ---- identifying a database ---- */
 
-/* A sender may have another search path, with tables of the same names. */
-#define QUALIFIED(table)                                                                                     \
-    "(select format('%I.%I', nspname, relname) from pg_class c join pg_namespace n on n.oid = relnamespace " \
-    "where c.oid = '" table "'::regclass)"
-static const char postgresql_names[] =
-    "select " QUALIFIED(ASSENT_GUARD_BRANCH_TABLE) ", " QUALIFIED(DATABASES_IDENTITY_TABLE);
-static const char mariadb_names[] = "select '" ASSENT_GUARD_BRANCH_TABLE "', '" DATABASES_IDENTITY_TABLE "'";
-
-static void end_set_up(struct databases_request *r, const char *guard_table, const char *identity_table)
+static void report_identity(struct databases_request *r, const struct conn_answer *a)
 {
-    const char *const cells[OUTBOX_COLUMNS] = {guard_table, identity_table, r->slot->found.location,
-                                               r->slot->found.identity};
-    rows_reset(&r->out, OUTBOX_COLUMNS, 1);
-    if (rows_add(&r->out))
-        for (size_t i = 0; i < OUTBOX_COLUMNS; i++)
-            rows_put(&r->out, cells[i], strlen(cells[i]));
-    task_end_with_rows(r, &r->out);
-}
-
-static void on_names_read(struct databases_request *r, const struct conn_answer *a)
-{
-    if (a->class != CONN_DONE)
-        task_fail(r, a);
-    else
-        end_set_up(r, rows_text(a->rows, 0, 0), rows_text(a->rows, 0, 1));
-}
-
-static void on_probed(struct databases_request *r, const struct conn_answer *a)
-{
-    const char *names = r->slot->kind == DIALECT_POSTGRESQL ? postgresql_names : mariadb_names;
-    if (a->class == CONN_NO_TABLE && !r->call.retried) {
-        r->call.retried = true;
-        task_sql(r, DIALECT_GUARD_CREATE, on_probed);
-    } else if (a->class != CONN_DONE) {
-        task_fail(r, a);
-    } else {
-        task_run(r, &(struct conn_statement){.sql = bytes_of(names), .rows_max = 1}, 1, on_names_read);
-    }
-}
-
-static void begin_set_up(struct databases_request *r, const struct conn_answer *a)
-{
+    const char *const cells[OUTBOX_COLUMNS] = {r->slot->found.location, r->slot->found.identity};
     assert(a == NULL);
     if (r->slot->found.identity[0] == 0) {
         task_say(r,
@@ -130,23 +91,21 @@ static void begin_set_up(struct databases_request *r, const struct conn_answer *
         task_end(r, SM_OUTCOME_ERROR);
         return;
     }
-    if (r->call.table[0] == 0) {
-        end_set_up(r, "", "");
-        return;
-    }
-    r->dirty = true;
-    task_sql(r, DIALECT_GUARD_PROBE, on_probed);
+    rows_reset(&r->out, OUTBOX_COLUMNS, 1);
+    if (rows_add(&r->out))
+        for (size_t i = 0; i < OUTBOX_COLUMNS; i++)
+            rows_put(&r->out, cells[i], strlen(cells[i]));
+    task_end_with_rows(r, &r->out);
 }
 
-struct databases_request *outbox_set_up(struct databases *db, struct assent_bytes resource, bool prepares,
-                                        uint32_t timeout_ms, databases_cb cb, void *data)
+struct databases_request *outbox_identify(struct databases *db, struct assent_bytes resource,
+                                          uint32_t timeout_ms, databases_cb cb, void *data)
 {
     struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
     if (r == NULL)
         return NULL;
     r->fresh = true;
     r->identification = IDENTIFY_REQUIRE;
-    snprintf(r->call.table, sizeof r->call.table, "%s", prepares ? ASSENT_GUARD_BRANCH_TABLE : "");
-    task_start(r, begin_set_up);
+    task_start(r, report_identity);
     return r;
 }

@@ -36,11 +36,6 @@ int call_start_prepared(struct leader_call *call, const struct codec_node *args)
     return resource_call_prepared(init_resource_call(call), call->node, get_text(args, 0), on_resource);
 }
 
-int call_start_outbox(struct leader_call *call, const struct codec_node *args)
-{
-    return resource_call_set_up_outbox(init_resource_call(call), call->node, get_text(args, 0), on_resource);
-}
-
 /* The audit log's subject is "RESOURCE XID in NAMESPACE", with the parts that the call has. */
 int call_start_outbox_table(struct leader_call *call, const struct codec_node *args)
 {

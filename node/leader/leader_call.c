@@ -131,7 +131,6 @@ static const struct leader_call_type types[] = {
     [SPECIAL_RESOURCE_PRUNE] = {call_start_prune, FOR_ALL(ADMIN), prune_fields, 0, "resource_prune"},
     [SPECIAL_PRUNE_AGE] = {call_start_prune_age, FOR_ANY(CLIENT), NULL, REPEATABLE},
     [SPECIAL_PROBE] = {call_start_probe, FOR(CLIENT), probe_fields, REPEATABLE | SCOPED},
-    [SPECIAL_OUTBOX] = {call_start_outbox, FOR(CLIENT), resource_fields, REPEATABLE | SCOPED},
     [SPECIAL_OUTBOX_CREATE] = {call_start_outbox_table, FOR(CLIENT), resource_fields, REPEATABLE | SCOPED},
     [SPECIAL_OUTBOX_CLAIM] =
         {call_start_outbox_table, FOR_ALL(ADMIN), outbox_admin_fields, SCOPED, "outbox_claim"},

@@ -45,8 +45,7 @@ enum special {
     SPECIAL_FAULTS_PUT = 21,
     SPECIAL_AT_TABLES = 24,
     SPECIAL_AT_RELEASE = 28,
-    SPECIAL_RESOURCE_PRUNE = 29,
-    SPECIAL_OUTBOX = 30,
+    SPECIAL_RESOURCE_PRUNE = 29, /* 30 was in use */
     SPECIAL_OUTBOX_CREATE = 40, /* these nine are in the order of enum outbox_call */
     SPECIAL_OUTBOX_CLAIM = 41,
     SPECIAL_OUTBOX_REMOVE = 42,

@@ -68,7 +68,6 @@ int call_propose_audit(struct leader_call *call, raftlog_propose_cb cb);
 /* database_call.c */
 int call_start_at_change(struct leader_call *call, const struct codec_node *args);
 int call_start_evidence(struct leader_call *call, const struct codec_node *args);
-int call_start_outbox(struct leader_call *call, const struct codec_node *args);
 int call_start_outbox_table(struct leader_call *call, const struct codec_node *args);
 int call_start_prepared(struct leader_call *call, const struct codec_node *args);
 int call_start_prune(struct leader_call *call, const struct codec_node *args);

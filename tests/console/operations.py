@@ -121,23 +121,26 @@ def a_bulk_action_affects_only_its_preview(w: World) -> None:
         w.no_complaint()
 
 
-def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
-    def prepare(xid: str, committed: bool) -> None:
-        key = w.api("POST", "/transaction/message/prepare", {
-            "xid": xid, "resource": "bank", "timeoutMs": 3600000, "steps": [{"actionUrl": f"{w.bank_a}/action"}],
-            "databaseLocation": w.api("POST", "/resource/bank/outbox", {})["location"],
-            "databaseIdentity": pg.execute("select identity from assent_database")})["guardKey"]
-        if committed:
-            pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
+def begin_at_bank(w: World, pg: Postgres, xid: str, committed: bool) -> None:
+    """An XA transaction whose branch may have committed behind the cluster's back."""
+    begun = begin(w, xid, mode="XA", branches=[{"branch": "debit", "resource": "bank", "payload": {"guard": "assent_branch"}}])
+    name = begun["preparedIds"]["debit"]
+    pg.execute(f"begin; insert into assent_branch (xid, branch, state, token) values "
+               f"('{xid}' || chr(31) || '{begun['incarnation']}', 'debit', 1, 0); prepare transaction '{name}'")
+    if committed:
+        pg.execute(f"commit prepared '{name}'")
 
+
+def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
     def override() -> None:
         w.click(".override input", "")
         w.click("dialog [type=submit]", "")
 
     with Postgres() as pg, w.use_single_node():
         w.api("PUT", "/resource/bank", pg.resource)
+        w.api("POST", "/resource/bank/test", {})
         for xid, committed in ("one", True), ("many-1", True), ("many-2", False):
-            prepare(xid, committed)
+            begin_at_bank(w, pg, xid, committed)
         for chinese in use_each_language(w, "#/transaction/one", "override"):
             w.click(".acts button", "回滚" if chinese else "Roll back")
             sign_dialog(w)

@@ -7,7 +7,7 @@ import threading
 from typing import Any, Iterator
 
 from databases import Postgres
-from operations import await_applied, use_each_language
+from operations import await_applied, begin_at_bank, use_each_language
 from pages import ENTER, SHOP, begin, download_export, sign_dialog, submit_failing_saga
 from participant import Call, Participant
 from processes import PATIENCE_S
@@ -256,12 +256,10 @@ def a_restored_transaction_is_settled_by_its_evidence(w: World) -> None:
         begin(w, "transfer", mode="XA")
         w.api("POST", "/transaction/branch", {"xid": "transfer", "branch": "notify", "confirmUrl": f"{url}/confirm",
                                               "cancelUrl": f"{url}/cancel"})
-        key = w.api("POST", "/transaction/message/prepare", {
-            "xid": "event", "resource": "bank", "timeoutMs": HOUR_MS, "steps": [{"actionUrl": f"{url}/deliver"}],
-            "databaseLocation": w.api("POST", "/resource/bank/outbox", {})["location"],
-            "databaseIdentity": pg.execute("select identity from assent_database")})["guardKey"]
+        w.api("POST", "/resource/bank/test", {})
+        begin_at_bank(w, pg, "event", committed=True)
+        w.api("POST", "/transaction/branch", {"xid": "event", "branch": "notify", "confirmUrl": f"{url}/deliver"})
         node.stop()
-        pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
         subprocess.run([node.program, "recover", "--id", "1", "--data", node.data, "--accept-lost-entries",
                         "--raft-address", f"127.0.0.1:{w.cluster.peers[0]}"], check=True, capture_output=True)
         w.cluster.start()
@@ -284,7 +282,7 @@ def a_restored_transaction_is_settled_by_its_evidence(w: World) -> None:
         w.text(".override", "at bank is COMMITTED")
         close_dialog(w)
         open_action(w, "commit")
-        assert w.read_texts("dialog .calls .url") == [f"{url}/deliver"]
+        assert w.read_texts("dialog .calls .url") == ["xa://bank", f"{url}/deliver"]
         apply_dialog(w)
         w.text(".title .badge", "Committed")
         assert paths == ["/cancel", "/deliver"]

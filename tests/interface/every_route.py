@@ -20,7 +20,7 @@ REFUSED = {
     "postResourceResourceTest", "getResourceResourcePrepared", "getResourceResourceAt", "postResourceResourceAtEnrol",
     "postResourceResourceAtDrop", "postClusterMembersIdPromote", "postClusterMembersIdDemote", "postClusterTransfer",
     "getResourceResourceAtTables", "postResourceResourceAtRelease", "postResourceResourcePrune",
-    "postResourceResourceOutbox", "postResourceResourceOutboxCreate", "postResourceResourceOutboxClaim",
+    "postResourceResourceOutboxCreate", "postResourceResourceOutboxClaim",
     "postResourceResourceOutboxRemove", "postResourceResourceOutboxNotify", "getResourceResourceOutboxRows",
     "postResourceResourceOutboxCorrect", "postResourceResourceOutboxSkip",
 }
@@ -198,7 +198,6 @@ def databases(c):
     c.postResourceResourceAtEnrol(resource="bank", table="t", **refused)
     c.postResourceResourceAtDrop(resource="bank", table="t", **refused)
     c.postResourceResourceAtRelease(resource="bank", preparedId="x", reason="a test", expect=(400,))
-    c.postResourceResourceOutbox(resource="bank", **refused)
     c.postResourceResourceOutboxCreate(resource="bank", **refused)
     c.postResourceResourceOutboxClaim(resource="bank", **refused)
     c.postResourceResourceOutboxRemove(resource="bank", expect=(404,))

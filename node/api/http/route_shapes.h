@@ -94,7 +94,7 @@ SHAPE(delegated, "TransactionDelegated", STANDING, MAYBE(BOOL, "hasConfirms"));
 SHAPE(standing, "TransactionStatus", STANDING, MAYBE(UINT, "globalStatus"), ARCHIVED);
 /* With waitMs the status answers, which does not know who created it. */
 SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, "preparedIds"),
-      MAYBE(TEXT, "guardKey"), MAYBE(UINT, "globalStatus"));
+      MAYBE(UINT, "globalStatus"));
 SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
 SHAPE(step_registered, "StepRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
@@ -313,8 +313,6 @@ SHAPE(rows_pruned, "GuardRowsPruned", TEXT("resource"), UINT("olderThanMs"), UIN
       UINT("deleted"), MAYBE(TEXT, "warning"), MAYBE(TEXT, "after"));
 SHAPE(prune_age, "GuardRowAge", UINT("olderThanMs"));
 SHAPE(service_probed, "ServiceProbed", TEXT("service"), TEXT("error"));
-SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"),
-      TEXT("identity"));
 SHAPE(outbox_table, "OutboxTable", TEXT("resource"), TEXT("table"), TEXT("xidPrefix"), TEXT("location"));
 SHAPE(outbox_removed, "OutboxRemoved", TEXT("resource"));
 SHAPE(outbox_notified, "OutboxNotified", TEXT("resource"), TEXT("xidPrefix"));

@@ -211,8 +211,6 @@ const struct route routes[] = {
      "Remove the AT triggers from a table."},
     {"POST", "/resource/{resource}/at/release", ROUTE_LEADER, SPECIAL_AT_RELEASE, &rows_released,
      "Give up the rollback of an AT transaction in a database, and release its rows as they are."},
-    {"POST", "/resource/{resource}/outbox", ROUTE_LEADER, SPECIAL_OUTBOX, &outbox,
-     "Identify a database and create its table of guard rows, for messages from inside its transactions."},
     {"POST", "/resource/{resource}/outbox/create", ROUTE_LEADER, SPECIAL_OUTBOX_CREATE, &outbox_table,
      "Create the namespace's outbox table if it is missing, and drain it."},
     {"POST", "/resource/{resource}/outbox/claim", ROUTE_LEADER, SPECIAL_OUTBOX_CLAIM, &outbox_table,

@@ -496,8 +496,8 @@ static int start_call(struct call *c, const struct codec_node *args, const char 
     switch (c->kind) {
     case OUTBOX_CALL_CREATE:
     case OUTBOX_CALL_CLAIM:
-        c->job.request = outbox_set_up(c->node->databases, bytes_of(c->table.stored.resource), false,
-                                       TIMEOUT_MS, on_identified, c);
+        c->job.request = outbox_identify(c->node->databases, bytes_of(c->table.stored.resource), TIMEOUT_MS,
+                                         on_identified, c);
         return c->job.request != NULL ? ASSENT_OK : ASSENT_NOMEM;
     case OUTBOX_CALL_REMOVE:
         if (relay_defer_release(c->node->relay, c->table.stored.resource, &c->job, release_table))

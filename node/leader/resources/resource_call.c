@@ -9,7 +9,6 @@
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/databases/at/at.h"
-#include "node/databases/outbox.h"
 #include "node/databases/prune.h"
 #include "node/executor/brokers/brokers.h"
 #include "node/leader/resources/prepared_row.h"
@@ -512,36 +511,6 @@ int resource_call_release(struct resource_call *call, struct node *node, struct 
     if (status == ASSENT_OK)
         resource_call_enlist(call, node, cb);
     return status;
-}
-
-/* ---- the outbox ---- */
-
-static void on_outbox_set_up(void *data, const struct databases_answer *answer)
-{
-    struct resource_call *call = data;
-    struct codec_writer w;
-    if (!succeeded(call, answer))
-        return;
-    log_write(&call->node->logger, LOG_WARNING, "outbox_sender_prepares", "resource=%s", call->name);
-    open_result(&w, 5);
-    codec_pair_cstr(&w, "resource", call->name);
-    codec_pair_text(&w, "guardTable", cell_of(answer, OUTBOX_GUARD_TABLE));
-    codec_pair_text(&w, "identityTable", cell_of(answer, OUTBOX_IDENTITY_TABLE));
-    codec_pair_text(&w, "location", cell_of(answer, OUTBOX_LOCATION));
-    codec_pair_text(&w, "identity", cell_of(answer, OUTBOX_IDENTITY));
-    call->cb(call, ASSENT_OK, &w, NULL);
-}
-
-int resource_call_set_up_outbox(struct resource_call *call, struct node *node, struct assent_bytes resource,
-                                resource_call_cb cb)
-{
-    if (!node->ready) /* it may not have applied the registration, and would not propose the binding */
-        return ASSENT_BUSY;
-    const int status = check(call, node, resource);
-    if (status != ASSENT_OK)
-        return status;
-    call->request = outbox_set_up(node->databases, resource, true, TIMEOUT_MS, on_outbox_set_up, call);
-    return begun(call, node, cb);
 }
 
 /* ---- pruning guard rows ---- */

@@ -74,11 +74,6 @@ int resource_call_list_tables(struct resource_call *call, struct node *node, str
 int resource_call_release(struct resource_call *call, struct node *node, struct assent_bytes resource,
                           struct assent_bytes prepared_id, resource_call_cb cb, const char **why);
 
-/* Set the database up for the messages of senders: {resource, guardTable, identityTable, location,
- * identity}.  Likewise. */
-int resource_call_set_up_outbox(struct resource_call *call, struct node *node, struct assent_bytes resource,
-                                resource_call_cb cb);
-
 /* The arguments of a pruning, after the resource. */
 enum { RESOURCE_PRUNE_OLDER_THAN_MS = 1, RESOURCE_PRUNE_EXCLUSIVE, RESOURCE_PRUNE_AFTER, RESOURCE_PRUNE_BY };
 /* Delete guard rows that are older than every transaction of the cluster: {resource, olderThanMs, examined,

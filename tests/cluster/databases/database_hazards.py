@@ -293,7 +293,7 @@ def the_owner_can_dump_its_database(cluster, pg):
     cluster.call("PUT", "/resource/kept", pg.resource | {"database": "kept", "user": "guest"})
     cluster.call("POST", "/resource/kept/outbox/create", {})
     assert "COPY guest.assent_outbox " in dump()
-    cluster.call("POST", "/resource/kept/outbox", {})
+    cluster.call("POST", "/resource/kept/test", {})
     assert "COPY guest.assent_branch " in dump()
     until(lambda: cluster.ctl("at", "enrol", "kept", "account").returncode == 0, "the table is enrolled")
     assert "COPY assent_at.undo " in dump()

@@ -419,29 +419,10 @@ def check_small_packets(w: World) -> None:
     set_limit(usual)
 
 
-def check_prepared_parents(w: World) -> None:
-    """A prepared message waits for its global transaction, as a row does."""
-    names = w.cluster.call("POST", "/resource/shop/outbox", {})
-    database = {"resource": "shop", "databaseLocation": names["location"], "retryBaseMs": 50, "retryCapMs": 50,
-                "databaseIdentity": w.database.execute("select identity from assent_database")}
-    for parent in "rollback", "commit", "unknown":
-        if parent != "unknown":
-            w.cluster.call("POST", "/transaction/begin", {"xid": parent})
-        xid, steps = f"after-{parent}", [{"actionUrl": f"{w.receiver.url}/prepared", "payload": parent}]
-        key = w.cluster.call("POST", "/transaction/message/prepare",
-                             {"xid": xid, "steps": steps, "waitFor": parent, **database})["guardKey"]
-        w.database.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
-        w.cluster.call("POST", "/transaction/message", {"xid": xid})
-        if parent != "unknown":
-            until(lambda: "has not ended" in w.cluster.call("GET", f"/transaction/{xid}")["lastError"], "it waits")
-            w.cluster.call("POST", f"/transaction/{parent}", {"xid": parent})
-        status = {"rollback": "ROLLED_BACK", "commit": "COMMITTED", "unknown": "SUSPENDED"}[parent]
-        until(lambda: w.read_status(xid) == status, f"{xid} is {status}")
-    w.expect("/prepared", '"commit"')
-    w.cluster.ctl("txn", "skip", "after-unknown", "--branch", "00", "--by", "ann", "--reason", "its work stayed", check=True)
-    w.expect("/prepared", '"commit"', '"unknown"')
-    status, text = w.cluster.send("POST", "/api/v1/transaction/message/prepare", {"steps": steps, "waitFor": "commit"})
-    assert status == 400 and "waitFor needs resource" in text, text
+def check_prepared_messages(w: World) -> None:
+    assert "NO_ROUTE" in w.cluster.send("POST", "/api/v1/resource/shop/outbox", {})[1]
+    fields = {"steps": [{"actionUrl": w.receiver.url}], "resource": "shop", "databaseIdentity": "shop"}
+    assert "there is no field 'resource'" in w.cluster.send("POST", "/api/v1/transaction/message/prepare", fields)[1]
 
 
 def check_quota(w: World) -> None:
@@ -601,15 +582,13 @@ def check_retirement(w: World) -> None:
         until(lambda: "open transaction of a sender" in w.cluster.ctl("outbox", "remove", "shop").stderr, "it names the cause")
     w.expect("/retired", "open")
     w.await_states()
-    names = w.cluster.call("POST", "/resource/shop/outbox", {})
-    w.cluster.call("POST", "/transaction/message/prepare", {
-        "xid": "user", "steps": [{"actionUrl": w.receiver.url}], "resource": "shop", "databaseLocation": names["location"],
-        "databaseIdentity": w.database.execute("select identity from assent_database"), "timeoutMs": 3600000})
+    w.cluster.call("POST", "/transaction/begin", {"xid": "user", "mode": "XA", "timeoutMs": 0,
+                                                  "branches": [{"branch": "b", "resource": "shop"}]})
     status, text = w.cluster.send("DELETE", "/api/v1/resource/shop")
     assert status == 409 and "uses it" in text, text
     until(lambda: not w.is_retired(), "the refused removal has no effect")
-    w.cluster.call("POST", "/transaction/message", {"xid": "user"})
-    until(lambda: w.read_status("user") == "ROLLED_BACK", "the message ends")
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "user"})
+    until(lambda: w.read_status("user") == "ROLLED_BACK", "its user ends")
     until(lambda: w.cluster.ctl("outbox", "remove", "shop").returncode == 0, "it is removed")
     assert w.is_retired()
     w.create()
@@ -861,7 +840,7 @@ CHECKS = [check_content, check_trace, check_signatures, check_sagas, check_unrea
           check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
           check_compensations,
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
-          check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
+          check_prepared_messages, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
           check_locked_owner, check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers,
           check_encodings, check_claim_after_removal, check_old_snapshot, check_fast_clock, check_other_clusters]

@@ -17,10 +17,9 @@ from nodes import Cluster  # noqa: E402
 from processes import until  # noqa: E402
 
 WHY = {"by": "ann", "reason": "a test"}
-NOBODY = "http://127.0.0.1:1/"
 COMMIT, ROLLBACK = ("settle", {"decision": "commit"}), ("settle", {"decision": "rollback"})
 CONTINUE = ("settle", {"decision": "continue"})
-BACK, FORCE, DELIVER = ("back", {}), ("force", {}), ("skip", {"branch": "00"})
+BACK, FORCE = ("back", {}), ("force", {})
 GUARD_STATES = {"tried": 1, "confirmed": 2, "cancelled": 4}
 Action = tuple[str, dict[str, str]]
 
@@ -31,14 +30,11 @@ RESTORED: list[tuple[str, Action, bool]] = [
     ("prepared", COMMIT, True), ("prepared", ROLLBACK, True), ("prepared", CONTINUE, True),
     ("half committed", CONTINUE, False), ("half rolled back", CONTINUE, True), ("child half committed", CONTINUE, False),
     ("late branch tried", ROLLBACK, True), ("late branch confirmed", CONTINUE, False),
-    ("late branch cancelled", CONTINUE, False), ("sent", CONTINUE, True),
+    ("late branch cancelled", CONTINUE, False),
     ("child half committed", ROLLBACK, False), ("child half rolled back", ROLLBACK, True),
-    ("sent", COMMIT, True), ("sent", ROLLBACK, False), ("sent", FORCE, False),
-    ("unsent", ROLLBACK, True), ("unsent", COMMIT, False),
 ]
 LIVE: list[tuple[str, Action, bool]] = [
-    ("sent", BACK, False), ("sent", FORCE, False), ("sent", DELIVER, True),
-    ("unsent", BACK, True), ("unsent", DELIVER, False), ("prepared", BACK, True),
+    ("half committed", BACK, False), ("half committed", FORCE, False), ("prepared", BACK, True),
 ]
 
 
@@ -62,14 +58,6 @@ def begin_transfer(cluster: Cluster, pg: Postgres, xid: str, **more: Any) -> str
 
 
 def stage(cluster: Cluster, pg: Postgres, xid: str, happened: str) -> None:
-    if happened in ("sent", "unsent"):
-        key = cluster.call("POST", "/transaction/message/prepare", {
-            "xid": xid, "resource": "bank", "timeoutMs": 3600000, "steps": [{"actionUrl": NOBODY}],
-            "databaseLocation": cluster.call("POST", "/resource/bank/outbox", {})["location"],
-            "databaseIdentity": pg.execute("select identity from assent_database")}, "shop")["guardKey"]
-        if happened == "sent":
-            pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
-        return
     if happened.startswith("child"):
         cluster.call("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0}, "shop")
         debit = begin_transfer(cluster, pg, f"{xid}-child", parent=xid)
@@ -183,7 +171,7 @@ def back_all(cluster: Cluster) -> tuple[int, int]:
 
 
 def a_bulk_action_checks_each_transaction(cluster: Cluster, pg: Postgres) -> None:
-    for i, happened in enumerate(("sent", "unsent", "sent", "unsent", "sent")):
+    for i, happened in enumerate(["half committed", "prepared"] * 2 + ["half committed"]):
         stage(cluster, pg, f"bulk{i}", happened)
     assert back_all(cluster) == (2, 3)
     pg.execute("begin; lock table assent_branch; prepare transaction 'locked'")
@@ -254,7 +242,7 @@ def main() -> None:
     with Postgres() as pg:
         with Cluster(sys.argv[1]) as cluster:
             cluster.call("PUT", "/resource/bank", pg.resource)
-            cluster.call("POST", "/resource/bank/outbox", {})
+            cluster.call("POST", "/resource/bank/test", {})
             until(lambda: cluster.call("GET", "/resource/bank/kind")["identity"], "the database is identified")
             a_bulk_action_checks_each_transaction(cluster, pg)
             for i, (happened, _, _) in enumerate(LIVE):
@@ -269,9 +257,9 @@ def main() -> None:
             backup = str(pg.folder / "backup")
             cluster.ctl("snapshot", "save", backup, check=True)
         with Cluster(sys.argv[1], backup=backup) as cluster:
-            sent = next(f"lost{i}" for i, row in enumerate(RESTORED) if row[0] == "sent")
+            committed = next(f"lost{i}" for i, row in enumerate(RESTORED) if row[0] == "half committed")
             until(lambda: show(cluster, f"lost{len(RESTORED) - 1}")["outcome"] == "IN_DOUBT", "all are in doubt")
-            assert cluster.call("GET", f"/transaction/{sent}/evidence", None, "shop")["suggestion"] == "COMMIT"
+            assert cluster.call("GET", f"/transaction/{committed}/evidence", None, "shop")["suggestion"] == "COMMIT"
             check_rows(cluster, "lost", RESTORED)
             a_child_is_compared_with_its_parent(cluster)
             a_lost_transaction_of_a_library_is_compared_with_its_rows(cluster, pg)

@@ -190,6 +190,23 @@ static void a_rollback_bars_an_applications_late_try(void **state)
                      4);
 }
 
+/* The libraries of 0.5 have prepared such messages, and a cluster may still store them. */
+static void a_stored_message_follows_its_senders_row(void **)
+{
+    char identity[256], scope[INCARNATION_SCOPE_BYTES], key[INCARNATION_KEY_BYTES];
+    struct branch b = {.xid = "sent", .branch = SM_WHOLE, .payload = "another", .incarnation = first};
+    assert_non_null(strstr(world_call(SM_OP_QUERY, &b)->error, "another database than the sender's"));
+    snprintf(identity, sizeof identity, "%s", world_run("select identity from assent_database")->cell[0]);
+    b.payload = identity;
+    incarnation_write_scope(scope, first, bytes_of(""), bytes_of(b.xid));
+    incarnation_write_key(key, bytes_of(b.xid), scope);
+    world_exec("insert into assent_branch (xid, branch, state, token) values ('%s', '00', 1, 0)", key);
+    assert_int_equal(world_call(SM_OP_QUERY, &b)->outcome, SM_OUTCOME_SUCCESS);
+    b.xid = "unsent";
+    assert_int_equal(world_call(SM_OP_QUERY, &b)->outcome, SM_OUTCOME_FAILURE);
+    assert_int_equal(world_number("select state from assent_branch where xid like 'unsent%'"), 4);
+}
+
 static int open_world(void **state)
 {
     (void)state;
@@ -205,7 +222,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(each_transaction_of_an_xid_has_its_effect),  T(a_branch_is_finished_in_its_drivers_spelling),
         T(another_incarnations_branch_stays_prepared), T(only_its_own_guard_row_shows_a_commit),
-        T(a_rollback_bars_an_applications_late_try),
+        T(a_rollback_bars_an_applications_late_try),   T(a_stored_message_follows_its_senders_row),
     };
     return cmocka_run_group_tests(tests, open_world, world_teardown);
 }

@@ -309,13 +309,6 @@ struct databases_request *prune_resource(struct databases *dbs, struct assent_by
     return request(dbs, PRUNE, cb, data);
 }
 
-struct databases_request *outbox_set_up(struct databases *dbs, struct assent_bytes resource, bool prepares,
-                                        uint32_t timeout_ms, databases_cb cb, void *data)
-{
-    (void)dbs, (void)resource, (void)prepares, (void)timeout_ms, (void)cb, (void)data;
-    abort();
-}
-
 struct databases_request *outbox_table_run(struct databases *dbs, const struct outbox_table *table,
                                            enum outbox_statement statement, const struct assent_bytes *args,
                                            uint32_t n, databases_cb cb, void *data)
