@@ -173,7 +173,6 @@ test-alerts: build
 test-brokers: build
 	@deploy/setup.sh integration
 	@tests/brokers/kafka_cluster.py $(RELEASE)
-	@$(if $(PLUGINS),tests/brokers/delayed_exchange.py $(RELEASE) $(PLUGINS))
 
 test-application: export APPLICATION_TESTS = $(value TESTS)
 test-application: programs

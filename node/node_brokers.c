@@ -36,12 +36,6 @@ static uint64_t get_cluster_tag(void *data)
     return sm_resources_tag(node->sm);
 }
 
-static void warn(void *data, const char *resource, const char *text)
-{
-    struct node *node = data;
-    log_write(&node->logger, LOG_WARNING, "broker_delivery_weakened", "resource=%s why=%s", resource, text);
-}
-
 static void report_login_failure(void *data, const char *resource, const char *text)
 {
     struct node *node = data;
@@ -60,7 +54,6 @@ struct brokers *node_open_brokers(struct node *node)
         .data = node,
         .get_cluster_tag = get_cluster_tag,
         .check_leadership = check_leadership,
-        .warn = warn,
         .report_login_failure = report_login_failure,
     });
 }

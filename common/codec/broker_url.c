@@ -100,3 +100,14 @@ bool broker_is_routing_header(struct assent_bytes name)
 {
     return bytes_equal(name, bytes_of("CC")) || bytes_equal(name, bytes_of("BCC"));
 }
+
+/* The plugin takes 0 and negative numbers for no delay, and its consumers get the latter. */
+bool broker_is_delay_header(struct assent_bytes name, struct assent_bytes value)
+{
+    if (!bytes_equal(name, bytes_of("x-delay")) || bytes_equal(value, bytes_of("0")))
+        return false;
+    bool is_negative = value.size > 1 && value.base[0] == '-';
+    for (size_t i = 1; is_negative && i < value.size; i++)
+        is_negative = value.base[i] >= '0' && value.base[i] <= '9';
+    return !is_negative;
+}

@@ -495,14 +495,17 @@ class RabbitMqCases(Cases):
         self.await_error("h", "reserves the headers CC and BCC")
         self.cluster.call("POST", "/transaction/h/skip", {"branch": "01", "by": "me", "reason": "test"})
 
-    def case_delay_at_an_ordinary_exchange(self):
-        self.send("d", self.locate("ordinary").replace("order.created", "other"), headers={"x-delay": "1000"})
-        self.await_error("d", "no exchange 'ordinary'")
-        self.create("ordinary")
-        self.await_error("d", "unroutable")
-        self.broker.create_queue("ordinary", "ordinary", "other")
-        self.await_delivery("d")
-        assert len(self.broker.read("ordinary")) == 1
+    def case_delay_header(self):
+        """Likewise.  A consumer of the plugin may pass its negative delay on."""
+        self.create("delayed")
+        self.send("d", f"http://127.0.0.1:{free_ports(1)[0]}/", headers={"x-delay": "1000"})
+        self.cluster.call("POST", "/transaction/d/correct",
+                          {"branch": "01", "url": self.locate("delayed"), "by": "me", "reason": "test"})
+        self.await_error("d", "can lose a message with x-delay; use the field delayMs")
+        self.cluster.call("POST", "/transaction/d/skip", {"branch": "01", "by": "me", "reason": "test"})
+        self.send("passed-on", self.locate("delayed"), headers={"x-delay": "-1000"})
+        self.await_delivery("passed-on")
+        assert [message.headers["Assent-Xid"] for message in self.broker.read("delayed")] == ["passed-on"]
 
     def case_bytes_over_http(self):
         def receive(call):

@@ -94,8 +94,6 @@ struct link {
     struct broker_queue inbox;
     bool stopping, ended;
     enum leadership leadership;
-    bool warned; /* the warning is logged */
-    char warning[BROKERS_ERROR_BYTES_MAX];
     int socket;
     uint64_t error_ms;
     char error[BROKERS_ERROR_BYTES_MAX];
@@ -196,14 +194,6 @@ bool link_confirm_leadership(struct link *link)
     if (!confirmed)
         link_note_error(link, "no majority has confirmed that this node leads");
     return confirmed;
-}
-
-void link_set_warning(struct link *link, const char *text)
-{
-    pthread_mutex_lock(&link->brokers->mutex);
-    snprintf(link->warning, sizeof(link->warning), "%s", text);
-    pthread_mutex_unlock(&link->brokers->mutex);
-    uv_async_send(&link->brokers->async);
 }
 
 void link_discard_on_close(int fd)
@@ -729,18 +719,11 @@ static void on_async_closed(uv_handle_t *handle)
 static void serve_thread(struct link *link)
 {
     struct brokers *brokers = link->brokers;
-    char warning[BROKERS_ERROR_BYTES_MAX] = "";
     pthread_mutex_lock(&brokers->mutex);
     const bool ended = link->ended, checks = !link->stopping && link->leadership == LEADERSHIP_WANTED;
     if (checks)
         link->leadership = LEADERSHIP_UNKNOWN;
-    if (!link->warned && link->warning[0] != 0) {
-        memcpy(warning, link->warning, sizeof(warning));
-        link->warned = true;
-    }
     pthread_mutex_unlock(&brokers->mutex);
-    if (warning[0] != 0 && !brokers->closing)
-        brokers->config.warn(brokers->config.data, link->name, warning);
     if (checks) {
         link->check = ++brokers->checks;
         brokers->config.check_leadership(brokers->config.data, link->check);

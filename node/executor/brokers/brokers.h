@@ -62,7 +62,6 @@ struct brokers_config {
     uint64_t (*get_cluster_tag)(void *data);
     /* Ask a majority whether this node leads.  brokers_report_leadership() takes the response. */
     void (*check_leadership)(void *data, uint64_t check);
-    void (*warn)(void *data, const char *resource, const char *text);
     /* The file of a password or certificate has changed, and a login with it has failed. */
     void (*report_login_failure)(void *data, const char *resource, const char *text);
 };

@@ -65,8 +65,6 @@ bool link_is_stopping(struct link *link);
 bool link_is_abandoned(const struct broker_request *request);
 /* Wait until a majority confirms that this node leads.  False: the error is noted. */
 bool link_confirm_leadership(struct link *link);
-/* A lasting condition, which is logged once for the link. */
-void link_set_warning(struct link *link, const char *text);
 /* ANY THREAD: the latest trouble with the connection, which explains failures and timeouts. */
 void link_note_error(struct link *link, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* That trouble continues. */

@@ -3,8 +3,7 @@
  * The broker reports an unknown exchange or a missing permission by closing the channel, which interrupts all
  * that is unconfirmed on it.  Each exchange therefore has its own channel, and so has each message that may
  * be the cause (rabbitmq_suspects.h).  A message that no queue takes is returned, and then confirmed like any
- * other.  An exchange of the delayed message plugin also returns each message that it stores for later, so
- * for a message with a delay the type of its exchange decides. */
+ * other. */
 #if __has_include(<rabbitmq-c/amqp.h>) /* since 0.12, which deprecates the old names */
 #include <rabbitmq-c/amqp.h>
 #include <rabbitmq-c/ssl_socket.h>
@@ -36,15 +35,7 @@
 #define PROPERTIES_BYTES 1600
 #define HEADER_BYTES     6
 
-enum exchange_type {
-    EXCHANGE_UNASKED,
-    EXCHANGE_ORDINARY,
-    EXCHANGE_DELAYED,
-    EXCHANGE_HIDDEN /* from a user without the permission `configure` */
-};
-
 struct channel {
-    enum exchange_type type;
     bool open;
     bool has_suspect; /* its latest message is one */
     char exchange[BROKER_NAME_BYTES_MAX + 1];
@@ -309,8 +300,6 @@ static void mark_returned(struct channel *channel, const amqp_basic_properties_t
         if ((!has_id || bytes_equal(request->message.id, from_amqp(properties->message_id))) &&
             strcmp(request->message.url.routing_key, channel->returned_key) == 0)
             request->outcome = BROKER_REFUSED;
-    if (channel->type == EXCHANGE_ORDINARY) /* an operator may declare it anew */
-        channel->type = EXCHANGE_UNASKED;
 }
 
 static bool handle_channel_method(struct connection *c, amqp_channel_t number, const amqp_method_t *method)
@@ -389,10 +378,10 @@ static int count_channels(const struct connection *c)
 }
 
 /* The channel of the exchange, else a closed one, else an idle one.  With more exchanges at work than there
- * are channels, they share the first.  The last one is for find_exchange_type(). */
+ * are channels, they share the first. */
 static amqp_channel_t choose_channel(const struct connection *c, const char *exchange)
 {
-    const int count = count_channels(c) - 1;
+    const int count = count_channels(c);
     int closed = 0, idle = 1;
     for (int number = count; number >= 1; number--) {
         const struct channel *channel = &c->channels[number - 1];
@@ -411,7 +400,7 @@ static amqp_channel_t choose_channel(const struct connection *c, const char *exc
 /* For a suspect; 0: all are busy.  It leaves the first channel to the others, unless there is only that. */
 static amqp_channel_t find_idle_channel(const struct connection *c)
 {
-    const int count = count_channels(c) - 1;
+    const int count = count_channels(c);
     for (int number = count; number >= 2; number--)
         if (TAILQ_EMPTY(&c->channels[number - 1].unconfirmed))
             return (amqp_channel_t)number;
@@ -428,66 +417,6 @@ static bool open_channel(struct connection *c, amqp_channel_t number)
     channel->open = check_reply(c, "get confirms from", amqp_get_rpc_reply(c->amqp));
     channel->last_tag = 0;
     return channel->open;
-}
-
-enum delay { DELAY_NONE, DELAY_SET, DELAY_INVALID /* it would crash the plugin */ };
-
-static enum delay find_delay(const struct broker_message *m)
-{
-    uint32_t i = 0;
-    while (i < m->n_headers && !bytes_equal(m->headers[i].name, bytes_of("x-delay")))
-        i++;
-    if (i == m->n_headers)
-        return DELAY_NONE;
-    const struct assent_bytes value = m->headers[i].value;
-    char text[24], *end;
-    snprintf(text, sizeof(text), "%.*s", (int)value.size, (const char *)value.base);
-    const long long delay_ms = strtoll(text, &end, 10);
-    if (text[0] <= ' ' || (size_t)(end - text) != value.size)
-        return DELAY_INVALID;
-    return delay_ms > 0 && delay_ms <= UINT32_MAX ? DELAY_SET : DELAY_NONE; /* the plugin's range */
-}
-
-/* The text ends with the exchange's type in quotes, which some versions double. */
-static bool names_delayed_type(struct assent_bytes text)
-{
-    const struct assent_bytes type = bytes_of("'x-delayed-message");
-    while (text.size > 0 && text.base[text.size - 1] == '\'')
-        text.size--;
-    return text.size >= type.size && memcmp(text.base + text.size - type.size, type.base, type.size) == 0;
-}
-
-/* AMQP cannot query the type, but the refusal of a conflicting declaration names it.  The invalid argument
- * keeps the declaration from creating an exchange.  False: the connection is lost. */
-static bool find_exchange_type(struct connection *c, const char *exchange, enum exchange_type *type)
-{
-    const amqp_channel_t number = (amqp_channel_t)count_channels(c);
-    amqp_table_entry_t invalid = {amqp_cstring_bytes("alternate-exchange"),
-                                  {AMQP_FIELD_KIND_I32, {.i32 = 0}}};
-    amqp_channel_close_ok_t confirmation = {0};
-    const bool built_in = exchange[0] == 0 || strncmp(exchange, "amq.", 4) == 0;
-    *type = built_in ? EXCHANGE_ORDINARY : EXCHANGE_HIDDEN;
-    if (built_in || number == 1)
-        return true;
-    amqp_channel_open(c->amqp, number);
-    if (!check_reply(c, "open a channel to", amqp_get_rpc_reply(c->amqp)))
-        return false;
-    amqp_exchange_declare(c->amqp, number, amqp_cstring_bytes(exchange), amqp_cstring_bytes("direct"), 0, 1,
-                          0, 0, (amqp_table_t){1, &invalid});
-    const amqp_rpc_reply_t reply = amqp_get_rpc_reply(c->amqp);
-    if (reply.reply_type == AMQP_RESPONSE_NORMAL) {
-        *type = EXCHANGE_ORDINARY;
-        return check_reply(c, "close a channel to", amqp_channel_close(c->amqp, number, AMQP_REPLY_SUCCESS));
-    }
-    if (reply.reply_type != AMQP_RESPONSE_SERVER_EXCEPTION || reply.reply.id != AMQP_CHANNEL_CLOSE_METHOD)
-        return check_reply(c, "examine an exchange of", reply);
-    const amqp_channel_close_t *refusal = reply.reply.decoded;
-    const struct assent_bytes text = from_amqp(refusal->reply_text);
-    if (names_delayed_type(text))
-        *type = EXCHANGE_DELAYED;
-    else if (refusal->reply_code == AMQP_PRECONDITION_FAILED && text.size < BROKER_NAME_BYTES_MAX)
-        *type = EXCHANGE_ORDINARY; /* a text of the maximum length may have lost its end */
-    return check_status(c, amqp_send_method(c->amqp, number, AMQP_CHANNEL_CLOSE_OK_METHOD, &confirmation));
 }
 
 /* Those that the URL sets.  The state machine has checked them. */
@@ -551,6 +480,8 @@ static bool publish(struct connection *c, struct broker_request *request, amqp_c
     for (uint32_t i = 0; i < m->n_headers; i++) /* of a message from an earlier version, or a corrected URL */
         if (broker_is_routing_header(m->headers[i].name))
             problem = BROKER_ROUTING_HEADER_ERROR;
+        else if (broker_is_delay_header(m->headers[i].name, m->headers[i].value))
+            problem = BROKER_DELAY_HEADER_ERROR;
     if (fill_properties(m, entries, &properties) > (size_t)amqp_get_frame_max(c->amqp))
         problem = "the headers are too large for RabbitMQ's frame_max";
     if (problem != NULL) {
@@ -559,28 +490,14 @@ static bool publish(struct connection *c, struct broker_request *request, amqp_c
     }
     add_url_properties(&given, &properties);
     struct channel *channel = &c->channels[number - 1];
-    const enum delay delay = find_delay(m);
-    if (!channel->open || strcmp(channel->exchange, m->url.destination) != 0)
-        channel->type = EXCHANGE_UNASKED;
-    const bool open = (channel->open || open_channel(c, number)) &&
-                      (delay == DELAY_NONE || channel->type != EXCHANGE_UNASKED ||
-                       find_exchange_type(c, m->url.destination, &channel->type));
-    const bool mandatory = delay == DELAY_NONE || channel->type == EXCHANGE_ORDINARY;
+    const bool open = channel->open || open_channel(c, number);
     memcpy(channel->exchange, m->url.destination, sizeof(channel->exchange));
-    if (open && !mandatory && delay == DELAY_INVALID) {
-        link_finish(request, BROKER_REFUSED, "the header x-delay must be a whole number of milliseconds");
-        return true;
-    }
-    if (open && !mandatory && channel->type == EXCHANGE_HIDDEN)
-        link_set_warning(c->link, "a message has the header x-delay, and the type of its exchange is unknown "
-                                  "without the permission configure; it counts as delivered even if no queue "
-                                  "takes it");
     request->tag = ++channel->last_tag;
     request->sent_ms = link_now_ms();
     request->outcome = BROKER_ACKNOWLEDGED; /* unless it is returned */
     TAILQ_INSERT_TAIL(&channel->unconfirmed, request, queue);
     return open && check_status(c, amqp_basic_publish(c->amqp, number, amqp_cstring_bytes(m->url.destination),
-                                                      amqp_cstring_bytes(m->url.routing_key), mandatory, 0,
+                                                      amqp_cstring_bytes(m->url.routing_key), true, 0,
                                                       &properties, to_amqp(m->body)));
 }
 
