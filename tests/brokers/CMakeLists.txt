@@ -1,6 +1,6 @@
 # Messages to Kafka and RabbitMQ.
 set(module ${CMAKE_SOURCE_DIR}/node/executor/brokers)
-assent_test(test_brokers_missing test_missing.c ${module}/brokers.c LIBS assent_executor Threads::Threads)
+assent_test(test_brokers_missing test_missing.c ${module}/brokers.c ${module}/link.c LIBS assent_executor Threads::Threads)
 if(TARGET PkgConfig::BROKERS_KAFKA)
     assent_test(test_brokers_stored_fencing test_stored_fencing.c LIBS assent_brokers PkgConfig::BROKERS_KAFKA)
 endif()

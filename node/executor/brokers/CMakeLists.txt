@@ -1,5 +1,5 @@
 # Messages to brokers; the only user of their client libraries in assentd, of which each may be missing.
-add_library(assent_brokers STATIC brokers.c)
+add_library(assent_brokers STATIC brokers.c link.c)
 target_link_libraries(assent_brokers PUBLIC assent_executor PRIVATE Threads::Threads)
 
 # AUTO: built if pkg-config finds the library; ON: an error if it does not; OFF: not built.  Further libraries follow.
