@@ -121,14 +121,14 @@ def a_bulk_action_affects_only_its_preview(w: World) -> None:
         w.no_complaint()
 
 
-def begin_at_bank(w: World, pg: Postgres, xid: str, committed: bool) -> None:
-    """An XA transaction whose branch may have committed behind the cluster's back."""
-    begun = begin(w, xid, mode="XA", branches=[{"branch": "debit", "resource": "bank", "payload": {"guard": "assent_branch"}}])
-    name = begun["preparedIds"]["debit"]
-    pg.execute(f"begin; insert into assent_branch (xid, branch, state, token) values "
-               f"('{xid}' || chr(31) || '{begun['incarnation']}', 'debit', 1, 0); prepare transaction '{name}'")
-    if committed:
-        pg.execute(f"commit prepared '{name}'")
+def begin_at_bank(w: World, pg: Postgres, xid: str) -> list[str]:
+    """Begins an XA transaction, prepares its two branches, and returns their ids."""
+    begun = begin(w, xid, mode="XA", branches=[{"branch": name, "resource": "bank", "payload": {"guard": "assent_branch"}}
+                                               for name in ("debit", "credit")])
+    for name, prepared in begun["preparedIds"].items():
+        pg.execute(f"begin; insert into assent_branch (xid, branch, state, token) values "
+                   f"('{xid}' || chr(31) || '{begun['incarnation']}', '{name}', 1, 0); prepare transaction '{prepared}'")
+    return list(begun["preparedIds"].values())
 
 
 def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
@@ -139,22 +139,25 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
     with Postgres() as pg, w.use_single_node():
         w.api("PUT", "/resource/bank", pg.resource)
         w.api("POST", "/resource/bank/test", {})
-        for xid, committed in ("one", True), ("many-1", True), ("many-2", False):
-            begin_at_bank(w, pg, xid, committed)
+        for xid, committed in ("one", 1), ("many-1", 1), ("many-2", 2):
+            branches = begin_at_bank(w, pg, xid)
+            w.api("POST", "/transaction/commit", {"xid": xid, "finishMs": 60000})
+            for prepared in branches[:committed]:
+                pg.execute(f"commit prepared '{prepared}'")
         for chinese in use_each_language(w, "#/transaction/one", "override"):
-            w.click(".acts button", "回滚" if chinese else "Roll back")
+            w.click(".acts button", "强制终止" if chinese else "Force stop")
             sign_dialog(w)
             assert not w.find(".override input")
             w.click("dialog [type=submit]", "")
             w.text(".override", "at bank is COMMITTED")
-        assert list_xids(w, "status=ACTIVE") == ["many-1", "many-2", "one"]
+        assert list_xids(w, "status=COMMITTING") == ["many-1", "many-2", "one"]
         override()
         w.text(".title .badge", "Heuristic")
         w.text(".story", "against the evidence")
 
         w.open("#/transactions?prefix=many")
         w.click("button.many", "")
-        w.select("act", "back")
+        w.select("act", "force")
         sign_dialog(w)
         w.click("dialog [type=submit]", "")
         assert "COMMITTED" in w.text(".override", "many-1: ").text
@@ -162,7 +165,7 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
         w.save_screenshot("en-bulk-override")
         override()
         await_applied(w)
-        assert list_xids(w, "outcome=HEURISTIC") == ["many-1", "one"] and list_xids(w, "status=ACTIVE") == []
+        assert list_xids(w, "outcome=HEURISTIC") == ["many-1", "one"] and list_xids(w, "status=COMMITTING") == []
         w.no_complaint()
 
 

@@ -257,7 +257,7 @@ def a_restored_transaction_is_settled_by_its_evidence(w: World) -> None:
         w.api("POST", "/transaction/branch", {"xid": "transfer", "branch": "notify", "confirmUrl": f"{url}/confirm",
                                               "cancelUrl": f"{url}/cancel"})
         w.api("POST", "/resource/bank/test", {})
-        begin_at_bank(w, pg, "event", committed=True)
+        pg.execute(f"commit prepared '{begin_at_bank(w, pg, 'event')[0]}'")
         w.api("POST", "/transaction/branch", {"xid": "event", "branch": "notify", "confirmUrl": f"{url}/deliver"})
         node.stop()
         subprocess.run([node.program, "recover", "--id", "1", "--data", node.data, "--accept-lost-entries",
@@ -282,7 +282,7 @@ def a_restored_transaction_is_settled_by_its_evidence(w: World) -> None:
         w.text(".override", "at bank is COMMITTED")
         close_dialog(w)
         open_action(w, "commit")
-        assert w.read_texts("dialog .calls .url") == ["xa://bank", f"{url}/deliver"]
+        assert w.read_texts("dialog .calls .url") == ["xa://bank", "xa://bank", f"{url}/deliver"]
         apply_dialog(w)
         w.text(".title .badge", "Committed")
         assert paths == ["/cancel", "/deliver"]

@@ -34,7 +34,7 @@ RESTORED: list[tuple[str, Action, bool]] = [
     ("child half committed", ROLLBACK, False), ("child half rolled back", ROLLBACK, True),
 ]
 LIVE: list[tuple[str, Action, bool]] = [
-    ("half committed", BACK, False), ("half committed", FORCE, False), ("prepared", BACK, True),
+    ("decided, half committed", FORCE, False), ("decided, all committed", FORCE, True), ("prepared", BACK, True),
 ]
 
 
@@ -64,6 +64,10 @@ def stage(cluster: Cluster, pg: Postgres, xid: str, happened: str) -> None:
         cluster.call("POST", "/transaction/commit", {"xid": f"{xid}-child"}, "shop")
     else:
         debit = begin_transfer(cluster, pg, xid)
+    if happened.startswith("decided"):  # the application commits the branches itself
+        cluster.call("POST", "/transaction/commit", {"xid": xid, "finishMs": 60000}, "shop")
+    if happened.endswith("all committed"):
+        pg.execute(f"commit prepared '{debit.replace('debit', 'credit')}'")
     if happened.startswith("late"):  # the guard row of a branch that was registered after the backup
         pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{xid}' || chr(31) || "
                    f"'{show(cluster, xid)['incarnation']}', 'late', {GUARD_STATES[happened.split()[-1]]}, 0)")
@@ -157,12 +161,12 @@ def a_child_is_compared_with_its_parent(cluster: Cluster) -> None:
         until(lambda: show(cluster, xid)["outcome"] == "UNVERIFIED", f"{xid} ends with an outcome")
 
 
-def back_all(cluster: Cluster) -> tuple[int, int]:
+def force_all(cluster: Cluster) -> tuple[int, int]:
     """Returns how many transactions were acted on, and how many refused."""
     acted = refused = 0
     after: dict[str, str] = {}
     for _ in range(10):
-        page = cluster.call("POST", "/transactions/back", {**WHY, "status": "ACTIVE", "olderThanMs": 1, **after}, "shop")
+        page = cluster.call("POST", "/transactions/force", {**WHY, "status": "COMMITTING", **after}, "shop")
         acted, refused = acted + page["acted"], refused + page["refused"]
         if page["next"] is None:
             return acted, refused
@@ -171,11 +175,11 @@ def back_all(cluster: Cluster) -> tuple[int, int]:
 
 
 def a_bulk_action_checks_each_transaction(cluster: Cluster, pg: Postgres) -> None:
-    for i, happened in enumerate(["half committed", "prepared"] * 2 + ["half committed"]):
-        stage(cluster, pg, f"bulk{i}", happened)
-    assert back_all(cluster) == (2, 3)
+    for i, happened in enumerate(["half", "all", "half", "all", "half"]):
+        stage(cluster, pg, f"bulk{i}", f"decided, {happened} committed")
+    assert force_all(cluster) == (2, 3)
     pg.execute("begin; lock table assent_branch; prepare transaction 'locked'")
-    acted, refused = back_all(cluster)
+    acted, refused = force_all(cluster)
     pg.execute("rollback prepared 'locked'")
     assert (acted, refused) == (3, 0)
     assert [show(cluster, f"bulk{i}")["outcome"] for i in range(5)] == ["UNVERIFIED", ""] * 2 + ["UNVERIFIED"]

@@ -201,7 +201,7 @@ static void a_stored_message_follows_its_senders_row(void **)
     incarnation_write_scope(scope, first, bytes_of(""), bytes_of(b.xid));
     incarnation_write_key(key, bytes_of(b.xid), scope);
     world_exec("insert into assent_branch (xid, branch, state, token) values ('%s', '00', 1, 0)", key);
-    assert_int_equal(world_call(SM_OP_QUERY, &b)->outcome, SM_OUTCOME_SUCCESS);
+    assert_string_equal(world_call(SM_OP_QUERY, &b)->error, "");
     b.xid = "unsent";
     assert_int_equal(world_call(SM_OP_QUERY, &b)->outcome, SM_OUTCOME_FAILURE);
     assert_int_equal(world_number("select state from assent_branch where xid like 'unsent%'"), 4);

@@ -309,6 +309,12 @@ struct databases_request *prune_resource(struct databases *dbs, struct assent_by
     return request(dbs, PRUNE, cb, data);
 }
 
+struct databases_request *outbox_identify(struct databases *, struct assent_bytes, uint32_t, databases_cb,
+                                          void *)
+{
+    abort();
+}
+
 struct databases_request *outbox_table_run(struct databases *dbs, const struct outbox_table *table,
                                            enum outbox_statement statement, const struct assent_bytes *args,
                                            uint32_t n, databases_cb cb, void *data)
