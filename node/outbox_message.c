@@ -237,16 +237,13 @@ static void set_saga(struct fields *saga, struct arguments *arguments, const str
 }
 
 /* The fields of common/codec/commands/outbox_row.h, which begin at `at`. */
-static void set_origin(struct fields *f, uint32_t at, uint32_t level, const struct assent_bytes *cells,
-                       bool may_have_run)
+static void set_origin(struct fields *f, uint32_t at, const struct assent_bytes *cells, bool may_have_run)
 {
     const char *created = (const char *)cells[OUTBOX_CREATED_US].base;
     const long long created_us = created != NULL ? strtoll(created, NULL, 10) : 0;
-    if (level >= LEVEL_ROWS_NAME_SAGAS) {
-        const size_t begin = open_value(f, at + OF_ROW_CREATED_US);
-        codec_uint(&f->values, created_us > 0 ? (uint64_t)created_us : 0);
-        close_value(f, at + OF_ROW_CREATED_US, begin);
-    }
+    const size_t begin = open_value(f, at + OF_ROW_CREATED_US);
+    codec_uint(&f->values, created_us > 0 ? (uint64_t)created_us : 0);
+    close_value(f, at + OF_ROW_CREATED_US, begin);
     if (may_have_run)
         set_true(f, at + OF_ROW_MAY_HAVE_RUN);
 }
@@ -329,7 +326,7 @@ static void write_command(struct node *node, const struct sm_outbox *outbox, con
     if (is_saga || type == COMMAND_PROCESS_START) {
         const uint32_t at = is_saga ? SAGA_SUBMIT_OF_ROW : PROCESS_START_OF_ROW;
         set_text(&f, at + OF_ROW_RESOURCE, bytes_of(outbox->resource));
-        set_origin(&f, at, upgrade_level(&node->upgrade), cells, may_have_run);
+        set_origin(&f, at, cells, may_have_run);
     }
     command_begin(out, type, &session, f.n);
     write_values(&f, out);

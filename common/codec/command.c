@@ -479,9 +479,6 @@ static int decode(struct codec_arena *a, struct assent_bytes bytes, bool query, 
     rc = check_fields(&check, schema->fields, out->args);
     if (rc == ASSENT_OK && !query && out->type == COMMAND_RESOURCE_PUT)
         rc = check_resource(&check, out, schema);
-    if (!query && out->type == COMMAND_CLOCKS_ADVANCE &&
-        arg_bytes(out, CLOCKS_ADVANCE_AFTER).size > CLOCKS_SHORT_AFTER_BYTES_MAX)
-        out->level = LEVEL_NAMESPACE_CLOCKS;
     const bool door = from == SOURCE_CLIENT || from == SOURCE_NODE;
     return rc == ASSENT_OK && door && !query ? check_calls(&check, out, schema) : rc;
 }

@@ -322,7 +322,6 @@ static bool are_outcomes_due(const struct archive_writer *w, const struct sm_arc
 {
     struct sm *sm = w->node->sm;
     return !w->outcomes.is_at_end && archive->previous_stream != archive->stream &&
-           sm_level(sm) >= LEVEL_ARCHIVED_OUTCOMES &&
            (archive->previous_stream != 0 || sm_find_horizon(sm).lost);
 }
 

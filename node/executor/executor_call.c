@@ -403,7 +403,7 @@ static void take_response(struct call *c, int status, const char *error)
         error = "";
         if (c->keeps_result)
             call_keep_result(c);
-        if ((c->op == SM_OP_CANCEL || c->op == SM_OP_COMPENSATE) && sm_level(ex->config.sm) >= LEVEL_STEP_HISTORY)
+        if (c->op == SM_OP_CANCEL || c->op == SM_OP_COMPENSATE)
             c->work = caller_get_work(http);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
         const bool is_accepted = status == 202 && !unreadable && !c->delivers_message;

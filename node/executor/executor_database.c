@@ -27,8 +27,7 @@ static void report_possible_writes(struct call *c, enum sm_outcome outcome,
     if (c->op == SM_OP_CANCEL && outcome == SM_OUTCOME_SUCCESS && c->certainty == SM_CERTAIN) {
         snprintf(error, CALLER_ERROR_BYTES_MAX, "%s", SM_TRY_INTERRUPTED_ERROR);
         call_set_certainty(c, SM_UNVERIFIED, error);
-    } else if (c->op == SM_OP_TRY && (outcome == SM_OUTCOME_SUCCESS || c->certainty == SM_CERTAIN) &&
-               sm_level(c->ex->config.sm) >= LEVEL_REPEATED_TRIES) {
+    } else if (c->op == SM_OP_TRY && (outcome == SM_OUTCOME_SUCCESS || c->certainty == SM_CERTAIN)) {
         call_set_certainty(c, SM_UNVERIFIED, SM_TRY_INTERRUPTED_ERROR);
     }
 }

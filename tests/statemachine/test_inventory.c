@@ -391,7 +391,6 @@ static void a_restore_advances_every_namespace(void **state)
     assert_int_equal(command_decode(&arena, sm_encode(&command, false, COMMAND_CLOCKS_ADVANCE, NULL, args),
                                     false, true, &decoded, NULL, 0),
                      ASSENT_OK);
-    assert_int_equal(decoded.level, LEVEL_NAMESPACE_CLOCKS); /* the previous release could not decode it */
     codec_arena_close(&arena);
     codec_writer_close(&command);
 }

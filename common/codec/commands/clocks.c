@@ -7,7 +7,7 @@
 #define COUNTERS(n, f) {.name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = ASSENT_VECTOR_MEMBERS_MAX}
 #define DOT(n, f)      {.name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = 1}
 static const char confined_name[] = "confined";
-#define CONFINED BOOL(confined_name, FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_NAMESPACE_CLOCKS))
+#define CONFINED BOOL(confined_name, FIELD_INTERNAL | FIELD_VOLATILE)
 static const struct field node_register_fields[] = {
     [NODE_REGISTER_NODE] = NAME("node", REQ),
     [NODE_REGISTER_ADDRESS] = TEXT("address", 0, NODE_ADDRESS_BYTES_MAX),
@@ -136,7 +136,7 @@ static const struct field inventory_remove_fields[] = {
 };
 static const struct field clocks_advance_fields[] = {
     [CLOCKS_ADVANCE_MARGIN] = UINT("margin", 0, CLOCKS_MARGIN_MAX),
-    [CLOCKS_ADVANCE_AFTER] = TEXT("after", 0, CLOCKS_SHORT_AFTER_BYTES_MAX + NAMESPACE_BYTES_MAX + 1),
+    [CLOCKS_ADVANCE_AFTER] = TEXT("after", 0, CLOCKS_AFTER_BYTES_MAX),
     WHO_AND_WHY(CLOCKS_ADVANCE_BY),
     END,
 };

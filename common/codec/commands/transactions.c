@@ -121,11 +121,10 @@ static const struct field txn_step_fields[] = {
     [TXN_STEP_TRACEPARENT] = TEXT("traceparent", FIELD_VOLATILE, TRACEPARENT_BYTES_MAX),
     [TXN_STEP_TRACESTATE] = TEXT("tracestate", FIELD_VOLATILE, TRACESTATE_BYTES_MAX),
     [TXN_STEP_APPLICATION] = NAME("application", FIELD_INTERNAL | FIELD_VOLATILE),
-    [TXN_STEP_CALLER_BRANCH] = NAME("callerBranch", SINCE(LEVEL_ANNOUNCED_QUERIES)),
-    [TXN_STEP_QUERY_URL] = TEXT("queryUrl", SINCE(LEVEL_ANNOUNCED_QUERIES), ASSENT_URL_BYTES_MAX),
-    [TXN_STEP_QUERY_SIGNING_KEY] = TEXT(
-        "querySigningKey", FIELD_BODY | FIELD_SECRET | SINCE(LEVEL_ANNOUNCED_QUERIES), STEP_KEY_BYTES_MAX),
-    [TXN_STEP_QUERY_PAYLOAD] = BODY("queryPayload", SINCE(LEVEL_ANNOUNCED_QUERIES)),
+    [TXN_STEP_CALLER_BRANCH] = NAME("callerBranch", 0),
+    [TXN_STEP_QUERY_URL] = TEXT("queryUrl", 0, ASSENT_URL_BYTES_MAX),
+    [TXN_STEP_QUERY_SIGNING_KEY] = TEXT("querySigningKey", FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX),
+    [TXN_STEP_QUERY_PAYLOAD] = BODY("queryPayload", 0),
     [TXN_STEP_CLAIMS] = TEXT("claims", SINCE(LEVEL_CARRIED_CLAIMS), STEP_CLAIMS_BYTES_MAX),
     END,
 };
@@ -185,9 +184,7 @@ static const struct field saga_step_fields[] = {
     [SAGA_STEP_TOMBSTONE] = BOOL("tombstone", 0),
     END,
 };
-#define SENDER_KEY                                                                                           \
-    TEXT("signingKey", FIELD_BODY | FIELD_SECRET | FIELD_VOLATILE | SINCE(LEVEL_SENDER_KEYS),                \
-         STEP_KEY_BYTES_MAX)
+#define SENDER_KEY TEXT("signingKey", FIELD_BODY | FIELD_SECRET | FIELD_VOLATILE, STEP_KEY_BYTES_MAX)
 static const struct field saga_submit_fields[] = {
     HEAD_FIELDS("SAGA"),
     [SAGA_SUBMIT_STEPS] = OBJECTS("steps", FIELD_WANTED, ASSENT_BRANCHES_MAX, saga_step_fields),
@@ -198,10 +195,8 @@ static const struct field saga_submit_fields[] = {
     [TRACESTATE_AT(SAGA_SUBMIT_OPTIONS)] = TRACESTATE,
     [SAGA_SUBMIT_APPLICATION] = APPLICATION,
     [SAGA_SUBMIT_OF_ROW] = NAME("ofRow", FIELD_INTERNAL),
-    [SAGA_SUBMIT_OF_ROW + OF_ROW_CREATED_US] =
-        UINT("rowCreatedUs", FIELD_INTERNAL | SINCE(LEVEL_ROWS_NAME_SAGAS), INT64_MAX),
-    [SAGA_SUBMIT_OF_ROW + OF_ROW_MAY_HAVE_RUN] =
-        BOOL("rowMayHaveRun", FIELD_INTERNAL | SINCE(LEVEL_RESTORED_ROWS)),
+    [SAGA_SUBMIT_OF_ROW + OF_ROW_CREATED_US] = UINT("rowCreatedUs", FIELD_INTERNAL, INT64_MAX),
+    [SAGA_SUBMIT_OF_ROW + OF_ROW_MAY_HAVE_RUN] = BOOL("rowMayHaveRun", FIELD_INTERNAL),
     [SAGA_SUBMIT_SIGNING_KEY] = SENDER_KEY,
     END,
 };
@@ -296,7 +291,7 @@ static const struct field evidence_fields[] = {
 };
 #define OVERRIDE  BOOL("override", 0)
 #define EVIDENCE  OBJECTS("evidence", FIELD_INTERNAL | FIELD_VOLATILE, ASSENT_PAGE_ROWS_MAX, evidence_fields)
-#define PREVIEWED TEXT("state", SINCE(LEVEL_PREVIEWED_ACTIONS), WORD_BYTES_MAX)
+#define PREVIEWED TEXT("state", 0, WORD_BYTES_MAX)
 static const struct field txn_act_fields[] = {
     [TXN_ACT_XID] = XID("xid", REQ),
     [TXN_ACT_ACT] = WORD("act", REQ, "retry skip force pause resume back settle"),
@@ -472,8 +467,7 @@ static const struct field txn_archived_ends_fields[] = {
                                        .kind = FIELD_LIST,
                                        .flags = FIELD_NAME,
                                        .max = ASSENT_PAGE_ROWS_MAX},
-    [TXN_ARCHIVED_ENDS_OUTCOMES] =
-        OBJECTS("outcomes", SINCE(LEVEL_ARCHIVED_OUTCOMES), ASSENT_PAGE_ROWS_MAX, archived_outcome_fields),
+    [TXN_ARCHIVED_ENDS_OUTCOMES] = OBJECTS("outcomes", 0, ASSENT_PAGE_ROWS_MAX, archived_outcome_fields),
     END,
 };
 static const struct field txn_finished_fields[] = {
@@ -497,9 +491,9 @@ static const struct field txn_rollback_fields[] = {
     [TXN_ROLLBACK_KEEP] = BOOL("keep", FIELD_INTERNAL),
     [TXN_ROLLBACK_OVER] = BOOL("over", FIELD_INTERNAL),
     [TXN_ROLLBACK_OUTCOME] = WORD("outcome", 0, "HEURISTIC UNVERIFIED"),
-    [TXN_ROLLBACK_CALLER_BRANCH] = NAME("callerBranch", SINCE(LEVEL_ANNOUNCED_QUERIES)),
-    [TXN_ROLLBACK_FAILED_BRANCH] = NAME("failedBranch", SINCE(LEVEL_STEP_HISTORY)),
-    [TXN_ROLLBACK_FAILURE] = TEXT("failure", SINCE(LEVEL_STEP_HISTORY), ASSENT_PAYLOAD_BYTES_MAX),
+    [TXN_ROLLBACK_CALLER_BRANCH] = NAME("callerBranch", 0),
+    [TXN_ROLLBACK_FAILED_BRANCH] = NAME("failedBranch", 0),
+    [TXN_ROLLBACK_FAILURE] = TEXT("failure", 0, ASSENT_PAYLOAD_BYTES_MAX),
     END,
 };
 static const struct field branch_report_fields[] = {
@@ -515,7 +509,7 @@ static const struct field branch_report_fields[] = {
     [BRANCH_REPORT_CERTAINTY] = UINT("certainty", 0, 2),
     [BRANCH_REPORT_RESULT_KIND] = UINT("resultKind", 0, 5),
     [BRANCH_REPORT_RESULT] = RESULT(2 * RESULT_BYTES_MAX), /* sealed it is longer */
-    [BRANCH_REPORT_WORK] = UINT("work", SINCE(LEVEL_STEP_HISTORY), REPORTED_WORK_NONE),
+    [BRANCH_REPORT_WORK] = UINT("work", 0, REPORTED_WORK_NONE),
     END,
 };
 static const struct field branch_reports_fields[] = {
@@ -560,7 +554,7 @@ static const struct field query_txn_actions_fields[] = {
     [QUERY_TXN_ACTIONS_XID] = XID("xid", REQ),
     [QUERY_TXN_ACTIONS_ACTION] = WORD("action", 0, WORDS_ACTION),
     [QUERY_TXN_ACTIONS_BRANCH] = NAME("branch", 0),
-    [QUERY_TXN_ACTIONS_OVERRIDE] = BOOL("override", SINCE(LEVEL_ANNOUNCED_QUERIES)),
+    [QUERY_TXN_ACTIONS_OVERRIDE] = BOOL("override", 0),
     END,
 };
 static const struct field query_txn_actions_many_fields[] = {

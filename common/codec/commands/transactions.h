@@ -33,7 +33,7 @@
     /* a submitted message whose delay has not ended is never delivered */ \
     X(COMMAND_MESSAGE_CANCEL, 125, message_cancel, FOR(CLIENT), 0, EFFECT_DECIDES) \
     /* the outbox row of a step is discarded, because its transaction has rolled back */ \
-    X(COMMAND_MESSAGE_DISCARD, 126, message_discard, INTERNAL, 30, EFFECT_FREES) \
+    X(COMMAND_MESSAGE_DISCARD, 126, message_discard, INTERNAL, 0, EFFECT_FREES) \
     /* the leader drains an outbox table from now on, or no longer */ \
     X(COMMAND_OUTBOX_REGISTER, 122, outbox_register, INTERNAL, 0, EFFECT_DECIDES) \
     X(COMMAND_FREEZE, 60, freeze, FOR(CLIENT), 0, EFFECT_BEGINS) \
@@ -42,10 +42,10 @@
     X(COMMAND_WORKFLOW_STEP, 63, workflow_step, FOR(CLIENT), 0, EFFECT_DECIDES) \
     X(COMMAND_WORKFLOW_END, 64, workflow_end, FOR(CLIENT), 0, EFFECT_DECIDES) \
     /* processes: process.h has the positions of their fields */ \
-    X(COMMAND_PROCESS_START, 105, process_start, FOR(CLIENT), 30, EFFECT_BEGINS) \
-    X(COMMAND_PROCESS_SIGNAL, 106, process_signal, FOR(CLIENT), 30, EFFECT_DECIDES) \
-    X(COMMAND_PROCESS_CANCEL, 107, process_cancel, FOR(CLIENT), 30, EFFECT_DECIDES) \
-    X(COMMAND_PROCESS_ADVANCE, 108, process_advance, FOR(CLIENT), 30, EFFECT_DECIDES) \
+    X(COMMAND_PROCESS_START, 105, process_start, FOR(CLIENT), 0, EFFECT_BEGINS) \
+    X(COMMAND_PROCESS_SIGNAL, 106, process_signal, FOR(CLIENT), 0, EFFECT_DECIDES) \
+    X(COMMAND_PROCESS_CANCEL, 107, process_cancel, FOR(CLIENT), 0, EFFECT_DECIDES) \
+    X(COMMAND_PROCESS_ADVANCE, 108, process_advance, FOR(CLIENT), 0, EFFECT_DECIDES) \
     /* what an operator does to one transaction */ \
     X(COMMAND_TXN_ACT, 65, txn_act, FOR(OPERATOR), 0, EFFECT_FREES) \
     /* and to a page of those a filter finds */ \

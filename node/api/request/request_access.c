@@ -61,7 +61,6 @@ void *request_add_caller(const struct principal *p, struct assent_bytes *bytes)
     const uint32_t type = command_type(*bytes), confined = command_find_confined(type);
     if (type == COMMAND_RESOURCE_PUT)
         return set_flag(bytes, RESOURCE_PUT_AUTHENTICATED);
-    /* At every level: below LEVEL_NAMESPACE_CLOCKS all clocks are shared, and the field is refused. */
     if (confined != 0 &&
         principal_role(p, REACH_CLUSTER, default_namespace) < command_schema(type)->needs.role)
         return set_flag(bytes, confined);

@@ -163,7 +163,7 @@ static bool discard_row(struct relay_table *t, struct entry *entry, const struct
     struct node *node = t->relay->node;
     const struct sm_discard row = {bytes_of(t->table.stored.ns), cells[OUTBOX_KEY], cells[OUTBOX_PARENT],
                                    cells[OUTBOX_PARENT_BRANCH]};
-    if (row.key.size == 0 || row.branch.size == 0 || sm_level(node->sm) < LEVEL_PUBLISHED_STATES) {
+    if (row.key.size == 0 || row.branch.size == 0) {
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
     } else if (before != NULL) {
         t->more = true; /* it stays ready until the state has that row */
@@ -203,16 +203,12 @@ static bool set_aside(struct relay_table *t, struct entry *entry, const struct a
     return true;
 }
 
-/* Below LEVEL_RESTORED_ROWS, a row that may have run waits for that level.  That is needless if the state has
- * its saga.  It is also needless without a restore, and a leader of release 0.6 may have written any mark. */
 static void read_mark(struct relay_table *t, struct entry *entry, const char *mark, int64_t age_ms,
                       bool is_known)
 {
     struct node *node = t->relay->node;
-    const struct sm_outbox *stored = &t->table.stored;
-    const bool may_have_run = sm_outbox_may_have_run(node->sm, stored, mark, age_ms, node_elapsed_us(node));
-    const bool has_level = upgrade_level(&node->upgrade) >= LEVEL_RESTORED_ROWS;
-    entry->may_have_run = may_have_run && (has_level || (!is_known && stored->restored_us != 0));
+    entry->may_have_run =
+        sm_outbox_may_have_run(node->sm, &t->table.stored, mark, age_ms, node_elapsed_us(node));
     entry->has_idle_mark = !entry->may_have_run && !is_known;
 }
 

@@ -139,9 +139,8 @@ static void a_command_tells_the_level_it_needs(void **state)
         uint32_t type;
         const char *args;
         uint32_t level;
-    } rows[] = {{COMMAND_LAMPORT_TICK, "{'clock':'c','count':1}", 0},
-                {COMMAND_LAMPORT_TICK, "{'clock':'c','confined':true}", 30},
-                {COMMAND_MESSAGE_DISCARD, "{'key':1,'step':2}", 30}};
+    } rows[] = {{COMMAND_TXN_STEP, "{'xid':'x','branch':'b'}", 0},
+                {COMMAND_TXN_STEP, "{'xid':'x','branch':'b','claims':'c'}", LEVEL_NEWEST}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct command c;
         sm_encode(&w, false, rows[i].type, NULL, rows[i].args);

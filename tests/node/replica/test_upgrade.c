@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "harness.h"
 
 static struct harness h;
@@ -27,9 +28,11 @@ static int check(int i)
     static const struct command_session none = {.kind = SESSION_NONE};
     struct codec_writer w;
     codec_writer_init(&w);
-    const uint32_t confined = command_find_confined(COMMAND_LAMPORT_TICK);
-    command_begin(&w, COMMAND_LAMPORT_TICK, &none, confined + 1);
-    command_field_bool(&(struct command_fields){&w, 0, confined + 1}, confined, true);
+    struct command_fields fields = {&w, 0, TXN_STEP_CLAIMS + 1};
+    command_begin(&w, COMMAND_TXN_STEP, &none, fields.n);
+    command_field_text(&fields, TXN_STEP_XID, bytes_of("x"));
+    command_field_text(&fields, TXN_STEP_BRANCH, bytes_of("b"));
+    command_field_text(&fields, TXN_STEP_CLAIMS, bytes_of("c"));
     int status = upgrade_check(&h.node[i].upgrade, codec_written(&w));
     codec_writer_close(&w);
     return status;
@@ -62,13 +65,6 @@ static void a_new_cluster_begins_at_the_level_of_its_oldest_member(void **state)
     assert_int_equal(upgrade_level(&h.node[0].upgrade), LEVEL_PREVIOUS_RELEASE);
 }
 
-static void advance_after_long_name(int status)
-{
-    char body[200];
-    snprintf(body, sizeof body, "{\"margin\":1,\"after\":\"%0*d\"}", CLOCKS_SHORT_AFTER_BYTES_MAX + 1, 0);
-    reply_expect(http_call(&h, 0, "POST", "/api/v1/clocks/advance", NULL, body), status, NULL);
-}
-
 static void an_older_member_keeps_the_level_down(void **state)
 {
     (void)state;
@@ -92,12 +88,10 @@ static void an_older_member_keeps_the_level_down(void **state)
     reply_expect(
         http_call(&h, 1, "POST", "/api/dtmsvr/submit", NULL, "{\"gid\":\"b\",\"trans_type\":\"tcc\"}"), 200,
         NULL);
-    advance_after_long_name(501); /* the older member could not read that */
-    fake_old(0, 0);               /* it was restarted with the new version */
+    fake_old(0, 0); /* it was restarted with the new version */
     harness_until(&h, h.node[1].upgrade.holds >= LEVEL_NEWEST);
     assert_int_equal(h.node[1].upgrade.holds, LEVEL_NEWEST);
     assert_int_equal(check(1), ASSENT_OK);
-    advance_after_long_name(200);
 }
 
 /* What another node forwards, byte by byte: one CALL of the command. */
