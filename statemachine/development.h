@@ -1,8 +1,9 @@
 /* The state of a development node, which `assentd dev` runs.
  *
- * COMMAND_TEST_WIPE with TEST_WIPE_DEVELOPMENT removes all transactions and idempotency keys, sets the
- * retention to a hundred years, and marks the state for good.  Two rules then differ: messages and sagas may
- * name a broker that is not registered, and outbox tables belong to all development nodes alike.
+ * COMMAND_TEST_WIPE with TEST_WIPE_DEVELOPMENT removes all transactions and idempotency keys, restores the
+ * default retention, and marks the state for good.  Three rules then differ: messages and sagas may name a
+ * broker that is not registered, outbox tables belong to all development nodes alike, and the time in an xid
+ * does not count, because both the node and the test may have moved their clocks.
  *
  *   META  "development" -> nothing
  *
@@ -13,8 +14,6 @@
 #include "statemachine/statemachine.h"
 
 #define SM_DEVELOPMENT_KEY "development"
-
-static constexpr uint64_t SM_DEVELOPMENT_RETENTION_MS = UINT64_C(100) * 365 * 24 * 3600 * 1000;
 
 bool sm_is_development(struct sm *sm);
 /* The elapsed time of the next call or timeout, INT64_MAX if there is none.  Timers that only remove what

@@ -37,6 +37,7 @@ struct sm_wait {
     struct assent_bytes branch, target;
     struct assent_bytes blocker; /* an xid, without its namespace */
     struct assent_bytes error;   /* of the branch's last call */
+    uint32_t failures;           /* of `call`, in a row; a call that is under way has not failed */
     int64_t since_us, until_us;  /* wall time */
     const struct sm_work *call;  /* that is planned, with what scheduling needs */
 };

@@ -82,15 +82,18 @@ static void timers_remove(struct store_txn *store)
 
 static void table_empty(struct store_txn *store, enum store_table table)
 {
-    struct assent_bytes key, value;
+    struct store_cursor c;
+    struct assent_bytes key;
     const uint32_t mark = store_mark_values(store);
-    while (store_first(store, table, &key, &value)) {
-        struct store_key gone;
+    store_cursor_open(&c, store, table);
+    /* A search from the start would pass over every row that has been deleted. */
+    for (struct store_key gone = {.size = 0}; store_cursor_seek(&c, key_bytes(&gone), &key, NULL);) {
         key_init(&gone);
         key_tail(&gone, key);
         usage_del(store, table, key_bytes(&gone));
         store_release_values(store, mark);
     }
+    store_cursor_close(&c);
 }
 
 /* See statemachine/development.h. */
@@ -105,7 +108,10 @@ static void reset_development(struct apply *a)
     }
     unverified_remove_all(a->txn);
     session_forget_keys(a);
-    settings_save(a->txn, &(struct settings){SM_DEVELOPMENT_RETENTION_MS, SM_DEVELOPMENT_RETENTION_MS});
+    const uint64_t century_ms = UINT64_C(100) * 365 * 24 * 3600 * 1000;
+    settings_save(a->txn, a->level >= LEVEL_DEVELOPMENT_AGES
+                              ? &(struct settings){RETENTION_MS_DEFAULT, AUDIT_RETENTION_MS_DEFAULT}
+                              : &(struct settings){century_ms, century_ms});
     store_put(a->txn, STORE_META, bytes_of(SM_DEVELOPMENT_KEY), bytes_of(""));
 }
 

@@ -498,7 +498,7 @@ static const struct assent_bytes keys_id = {(const uint8_t *)"keys", 4};
 void session_forget_keys(struct apply *a)
 {
     struct store_key name;
-    for (int64_t time_us; a->sessions->keys > 0 && oldest(a, &time_us, &name);)
+    for (int64_t time_us = -1; a->sessions->keys > 0 && session_find_next_key(a->txn, &time_us, &name);)
         forget(a, time_us, key_bytes(&name));
 }
 

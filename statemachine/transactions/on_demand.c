@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "statemachine/shared/development_mark.h"
 #include "statemachine/shared/restores.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
@@ -44,6 +45,8 @@ struct assent_bytes on_demand_find_xid(const struct apply *a)
 
 int on_demand_check(struct apply *a, struct assent_bytes xid)
 {
+    if (a->level >= LEVEL_DEVELOPMENT_AGES && development_is_marked(a->txn))
+        return ASSENT_OK;
     /* The time is rounded down to a second. */
     const int64_t drawn_us = read_drawn_us(xid) + SECOND_US;
     if (drawn_us < a->wall_us - MAX(retention_us(a->txn), AGE_US_MIN))

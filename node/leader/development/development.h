@@ -22,7 +22,7 @@ struct sm_work;
 /* A development node must let its requests take this long. */
 static constexpr uint64_t DEVELOPMENT_REQUEST_MS = 600'000;
 static constexpr uint64_t DEVELOPMENT_TIMEOUT_MS_MAX = 590'000;
-/* Between two resets.  Xids from a real clock are accepted within half the retention. */
+/* Between two resets. */
 static constexpr uint64_t DEVELOPMENT_SKIP_MS_MAX = UINT64_C(40) * 365 * 24 * 3600 * 1000;
 
 /* Gives what development_close() frees. */

@@ -19,12 +19,12 @@ struct search {
 static void note_wait(void *data, const struct sm_wait *wait)
 {
     struct search *s = data;
-    if (wait->reason != SM_WAIT_RETRY || wait->error.size == 0 || wait->call->attempt <= s->worst.count)
+    if (wait->reason != SM_WAIT_RETRY || wait->failures <= s->worst.count)
         return;
     const struct assent_bytes xid = sm_work_xid(wait->call, nullptr);
     const struct assent_bytes target = text_cut(wait->target, TARGET_BYTES_MAX);
     const struct assent_bytes error = text_cut(wait->error, ERROR_BYTES_MAX);
-    s->worst = (struct failure){wait->call->attempt, wait->call->due_us};
+    s->worst = (struct failure){wait->failures, wait->call->due_us};
     (void)snprintf(s->why, s->why_size,
                    "the %s of %.*s keeps failing at %.*s (attempt %u): %.*s; allow failures if the test "
                    "expects that",

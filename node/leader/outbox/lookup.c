@@ -56,7 +56,7 @@ static void on_current(struct read_wait *wait, int status)
     codec_writer_init(&result);
     const struct assent_bytes described =
         sm_outbox_describe_row(node->sm, (struct assent_bytes){lookup->query, lookup->size}, lookup->row,
-                               lookup->error, node_now_us());
+                               lookup->error, node_wall_us(node));
     if (described.size > 0)
         codec_raw(&result, described);
     node_sm_leave(node);

@@ -161,6 +161,7 @@ static void find_calls(struct search *s)
             add_call(s, (struct sm_wait){.reason = repeats ? SM_WAIT_RETRY : SM_WAIT_DELAY,
                                          .branch = plan.name,
                                          .error = p.error,
+                                         .failures = t->failures > 0 || p.ongoing == 0 ? p.errors : 0,
                                          .until_us = p.next_due_us});
     }
 }
@@ -170,8 +171,11 @@ static void find_undecided(struct search *s)
 {
     const struct txn *t = &s->t;
     if (t->whole_due_us != 0 && (t->whole_attempts > 0 || t->whole_due_us <= s->now_us))
-        add_call(s, (struct sm_wait){
-                        .reason = SM_WAIT_RETRY, .branch = bytes_of(SM_WHOLE), .until_us = t->whole_due_us});
+        add_call(s, (struct sm_wait){.reason = SM_WAIT_RETRY,
+                                     .branch = bytes_of(SM_WHOLE),
+                                     .error = t->failures > 0 ? t->error : bytes_of(""),
+                                     .failures = t->failures,
+                                     .until_us = t->whole_due_us});
     else if (s->found == 0)
         add_wait(s, (struct sm_wait){.reason = SM_WAIT_APPLICATION,
                                      .until_us = t->whole_due_us != 0 ? t->whole_due_us : t->deadline_us});
@@ -196,6 +200,7 @@ static void find_process(struct search *s)
         add_call(s, (struct sm_wait){.reason = SM_WAIT_RETRY,
                                      .branch = txn_name_whole_call(t, &name),
                                      .error = t->failures > 0 ? t->error : bytes_of(""),
+                                     .failures = t->failures,
                                      .until_us = t->whole_due_us});
     (void)find_own_wait(s);
 }

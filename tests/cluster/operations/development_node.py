@@ -143,17 +143,19 @@ def check_deadlines(node, service):
     assert is_about(skip(node, 0), 0)
     skip(node, DAY_MS - HOUR_MS)
     assert service.list_paths() == ["/book"]
-    assert is_about(skip(node, 399 * DAY_MS + HOUR_MS), 400)
+    assert is_about(skip(node, 4 * DAY_MS + HOUR_MS), 5)
     assert service.list_paths() == ["/book", "/first", "/second", "/third"], service.list_paths()
     for days, xid in enumerate(["first", "second", "third"], 1):
         assert is_about(read_status(node, xid)["finishedUs"] / 1000, days), xid
+    assert is_about(skip(node, 395 * DAY_MS), 400)
+    assert node.refuse("GET", "/transaction/status/third").startswith("TXN_NOT_FOUND"), "the retention is a cluster's"
     assert "LIMIT: at most 40 years" in node.refuse("POST", "/dev/skip", {"ms": 39 * 365 * DAY_MS})
 
 
 def check_real_clocks(node, service):
-    """A service's clock does not skip."""
+    """A service's clock does not skip, and a test may set it back."""
     skip(node, 3650 * DAY_MS)
-    xid = f"tx-{int(time.time()):08x}{secrets.token_hex(12)}"
+    xid = f"tx-{86400:08x}{secrets.token_hex(12)}"
     node.call("POST", "/transaction/step", {"xid": xid, "branch": "step-1", "step": "reserve", "signingKey": "ab" * 32,
                                             "cancelUrl": f"{service.url}/cancel", "payload": {}})
     skip(node, HOUR_MS)
@@ -171,8 +173,9 @@ def check_retries(node, service):
 
 def check_failures(node, service):
     strict = {"allowFailures": False, "timeoutMs": PATIENCE_S * 1000}
-    statuses = {"/flaky": [503, 503], "/down": [500] * 100}
+    statuses = {"/flaky": [503, 503], "/busy": [425] * 100, "/down": [500] * 100}
     service.respond = lambda call: (service.calls.append(call), ((statuses[call.path] or [200]).pop(), b"{}"))[1]
+    send(node, "under-way", f"{service.url}/busy")
     send(node, "heals", f"{service.url}/flaky")
     assert is_about(node.call("POST", "/dev/idle", strict)["nowMs"], 0)
     assert read_status(node, "heals")["status"] == "COMMITTED"
@@ -297,9 +300,10 @@ def list_payloads(node):
 
 def use_outbox(node, database):
     prefix = create_outbox(node, database)
-    skip(node, 30 * DAY_MS)
     xid = f"{prefix}{int(time.time()):08x}{1:012}"
     assert read_status(node, xid)["status"] == "ROLLED_BACK"
+    skip(node, 30 * DAY_MS)
+    assert node.refuse("GET", f"/transaction/status/{xid}").startswith("TXN_NOT_FOUND"), "it may have been forgotten"
     node.call("POST", "/transaction/begin", {"xid": "parent", "timeoutMs": 0})
     insert_row(database, "1", xid=xid)
     insert_row(database, "2", ordering_key="k", parent="parent")
