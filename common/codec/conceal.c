@@ -109,7 +109,7 @@ static bool is_own_error(struct assent_bytes error)
         /* why there is an outcome */
         "an operator has ", "the evidence did not confirm ", "the outcome is that of ",
         "the caller's local ", "the caller's database ", "a branch has written to ",
-        "the action has succeeded, but its guard row ", "after a failover or restart",
+        "the action has succeeded, but its ", "after a failover or restart",
         "the process has neither used nor undone ",
         "the process has a call with ", "the process has not moved ", "the process has been cancelled by ",
        

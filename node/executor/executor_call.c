@@ -425,6 +425,9 @@ static void take_response(struct call *c, int status, const char *error)
         outcome = SM_OUTCOME_SUCCESS; /* no repetition would find the row */
         error = "the action has succeeded, but its guard row is gone, so it was not compensated (410)";
         call_set_certainty(c, SM_HEURISTIC, error);
+    } else if (outcome == SM_OUTCOME_SUCCESS && c->work == REPORTED_WORK_NONE && c->undoes_success) {
+        error = "the action has succeeded, but its compensation has found nothing to undo";
+        call_set_certainty(c, SM_HEURISTIC, error);
     }
     if (outcome == SM_OUTCOME_SUCCESS && c->prepares)
         database_verify_try(c);

@@ -207,19 +207,23 @@ async function confirmAction(tx, action, call, done, unasked) {
 }
 
 /**
- * Another URL or payload for a branch.
+ * Another URL or payload for a branch, or another URL for the caller's query.
  * @param {any} tx
  * @param {any} call of `pending`
  * @param {() => void} done
  */
-async function correct(tx, { branch, url }, done) {
+async function correct(tx, call, done) {
+    const { branch, url } = call;
     const shown = new Previewed(tx, { action: "correct", branch }, (preview) => drawWarning(tx, preview), done);
     if (!(await shown.open())) return;
-    const b = tx.branches.find((/** @type {any} */ other) => other.branch === branch);
+    const isQuery = isOfWhole(call);
+    const b = isQuery
+        ? { lastError: tx.lastError }
+        : tx.branches.find((/** @type {any} */ other) => other.branch === branch);
     const payload = b.payload === null || b.payload === undefined || isSealed(b.payload) ? "" : pretty(b.payload);
     const resumes = tx.report.actions.some((/** @type {any} */ a) => a.action === "resume");
     ask({
-        title: t("act.title", { act: t("act.correct"), subject: nameBranch(tx, branch) }),
+        title: t("act.title", { act: t("act.correct"), subject: isQuery ? nameCall(tx, call) : nameBranch(tx, branch) }),
         verb: t(resumes ? "act.correct.resume" : "act.correct"),
         body: [
             b.lastError && h("div", { class: "text bad" }, b.lastError),
@@ -227,15 +231,16 @@ async function correct(tx, { branch, url }, done) {
                 "URL",
                 h("input", { name: "url", value: url, class: "mono", spellcheck: "false", inputmode: "url" }),
             ),
-            field(
-                t("payload"),
-                h("textarea", { name: "payload", rows: 7, value: payload, spellcheck: "false" }),
-                t("act.correct.what"),
-            ),
+            !isQuery &&
+                field(
+                    t("payload"),
+                    h("textarea", { name: "payload", rows: 7, value: payload, spellcheck: "false" }),
+                    t("act.correct.what"),
+                ),
             shown.node,
             record(),
         ],
-        act: async ({ by, reason, url: newUrl, payload: text }) => {
+        act: async ({ by, reason, url: newUrl, payload: text = "" }) => {
             session.name = by;
             const changed = text.trim() !== payload.trim();
             if (changed) JSON.parse(text); /* a sentence about what is wrong with it */
@@ -271,7 +276,7 @@ export const drawCallButtons = (tx, call, done) =>
                 onclick: () => (action === "correct" ? correct(tx, call, done) : confirmAction(tx, action, call, done)),
                 ...permit("operator"),
             },
-            t(isOfWhole(call) ? "act.skip.query" : `act.${action}`),
+            t(action === "skip" && isOfWhole(call) ? "act.skip.query" : `act.${action}`),
         ),
     );
 

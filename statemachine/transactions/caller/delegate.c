@@ -13,7 +13,7 @@
 
 #define QUERY_DELAY_MS_DEFAULT 3000u
 #define REASON_NOT_COMMITTED   "the caller's local transaction has not committed"
-/* Guard rows are pruned only when they are days old. */
+/* Below LEVEL_PATIENT_QUERIES, a row that is absent after this time counts as perhaps pruned. */
 #define PRUNABLE_AGE_US (24ll * 3600 * 1000 * 1000)
 
 int delegate_refuse_decision(struct apply *a, const struct txn *t)
@@ -289,7 +289,8 @@ void delegate_take_report(struct apply *a, struct assent_bytes xid, struct txn *
         t->failures = 0;
         t->error.size = 0;
         delegate_decide_rollback(a, xid, t, has_reason ? t->reason : bytes_of(REASON_NOT_COMMITTED));
-        if ((t->restored && a->level < LEVEL_RELEASE_0_6) || a->now_us - t->created_us > PRUNABLE_AGE_US)
+        if ((t->restored && a->level < LEVEL_RELEASE_0_6) ||
+            (a->level < LEVEL_PATIENT_QUERIES && a->now_us - t->created_us > PRUNABLE_AGE_US))
             txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,
                      bytes_of("the caller's database lacks its row, but that may have been pruned"));
     } else {

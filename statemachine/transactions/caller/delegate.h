@@ -23,8 +23,8 @@
  * The call of a process only votes where another transaction would commit, and is then no longer open.
  *
  * An operator may decide without the row, which leaves the outcome UNVERIFIED.  A restore puts no such
- * transaction in doubt, since the row still decides, and a move waits for its end.  The row of an ended
- * transaction may have been pruned, however, so its absence proves nothing after a long time. */
+ * transaction in doubt, since the row still decides, and a move waits for its end.  Pruning keeps the rows
+ * of every unfinished transaction (sm_find_horizon()), so an absent row proves a rollback at any age. */
 #ifndef STATEMACHINE_DELEGATE_H
 #define STATEMACHINE_DELEGATE_H
 

@@ -125,7 +125,7 @@ const struct txn_own_call caller_query = {
 static bool allows(const struct txn *t, enum act act)
 {
     return t->status == TXN_PREPARING && delegate_is_querying(t) &&
-           (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK);
+           (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK || act == ACT_CORRECT);
 }
 
 static int check_action(struct apply *a, const struct txn *t, enum act act)

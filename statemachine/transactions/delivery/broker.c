@@ -69,6 +69,18 @@ static bool has_routing_header(const struct codec_node *headers)
     return false;
 }
 
+static bool has_delay_header(const struct codec_node *headers)
+{
+    for (uint32_t i = 0; i < codec_size(headers); i++) {
+        const struct assent_bytes value = codec_as_bytes(codec_value_at(headers, i));
+        /* Only the leader can read an encrypted value, and refuses it when it publishes. */
+        if (!bytes_have_prefix(value, bytes_of(SEALED_MARK)) &&
+            broker_is_delay_header(codec_as_bytes(codec_key_at(headers, i)), value))
+            return true;
+    }
+    return false;
+}
+
 /* `options`: where the options begin in the command. */
 static int check_publication(struct apply *a, const char *field, struct assent_bytes url,
                              const struct codec_node *headers, uint32_t options)
@@ -77,6 +89,9 @@ static int check_publication(struct apply *a, const char *field, struct assent_b
         (has_routing_header(headers) ||
          has_routing_header(codec_at(a->command->args, options + OPTION_HEADERS))))
         return refuse(a, ASSENT_INVALID, "headers: " BROKER_ROUTING_HEADER_ERROR);
+    if (a->level >= LEVEL_NO_DELAY_PLUGIN && bytes_have_prefix(url, bytes_of(BROKER_KIND_RABBITMQ "://")) &&
+        (has_delay_header(headers) || has_delay_header(codec_at(a->command->args, options + OPTION_HEADERS))))
+        return refuse(a, ASSENT_INVALID, "headers: " BROKER_DELAY_HEADER_ERROR);
     return broker_check_target(a, field, url);
 }
 

@@ -25,4 +25,7 @@ int act_check(struct apply *a, const struct txn *t, enum act act);
 /* Perform and audit the action, or refuse it and change nothing. */
 int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o);
 
+/* Is `branch` the query of the transaction's caller, and is that due? */
+bool act_may_correct_query(const struct apply *a, const struct txn *t, struct assent_bytes branch);
+
 #endif /* STATEMACHINE_OPERATOR_ACTION_H */

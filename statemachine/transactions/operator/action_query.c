@@ -67,11 +67,13 @@ static void write_list(struct codec_writer *out, const char *key, uint32_t n, st
 
 /* ---- pending calls ---- */
 
-static bool find_whole_call(const struct txn *t, struct pending *call)
+static bool find_whole_call(const struct subject *s, struct pending *call)
 {
+    const struct txn *t = &s->t;
     const struct txn_own_call *own = txn_get_kind(t)->own_call;
     *call = (struct pending){.op = own->find_op(t),
                              .may_skip = own->may_skip(t),
+                             .may_correct = act_may_correct_query(s->a, t, bytes_of(SM_WHOLE)),
                              .is_failing = t->failures > 0,
                              .error = t->error};
     return own->is_pending(t);
@@ -107,7 +109,7 @@ static bool find_branch_call(struct subject *s, uint32_t ordinal, struct pending
 static bool find_named_call(struct subject *s, struct assent_bytes branch, struct pending *call)
 {
     uint32_t ordinal;
-    return (bytes_equal(branch, bytes_of(SM_WHOLE)) && find_whole_call(&s->t, call)) ||
+    return (bytes_equal(branch, bytes_of(SM_WHOLE)) && find_whole_call(s, call)) ||
            (branch_find(s->a->txn, s->xid, branch, &ordinal) && find_branch_call(s, ordinal, call));
 }
 
@@ -135,7 +137,7 @@ static void write_pending_calls(struct subject *s)
     struct pending call;
     uint32_t n = 0, i = 0;
     codec_writer_init(&rows);
-    if (find_whole_call(&s->t, &call)) {
+    if (find_whole_call(s, &call)) {
         write_pending_call(s, &call, &rows);
         n++;
     }
@@ -209,12 +211,13 @@ static void write_actions(struct subject *s)
 }
 
 /* Whose local commit decides it, and so may have decided it already. */
-static const char *name_decider(const struct txn *t)
+static const char *name_decider(const struct subject *s)
 {
+    const struct txn *t = &s->t;
     struct pending call;
     if (txn_awaits_caller(t))
         return t->status == TXN_STOPPED || txn_find_decider(t) == DECIDER_CALLER_COMMITTED ? "" : "CALLER";
-    return find_whole_call(t, &call) && call.op == SM_OP_QUERY ? "SENDER" : "";
+    return find_whole_call(s, &call) && call.op == SM_OP_QUERY ? "SENDER" : "";
 }
 
 /* A cluster below LEVEL_PREVIEWED_ACTIONS would refuse an action that names a state, so it gives none. */
@@ -225,7 +228,7 @@ static uint32_t count_report_pairs(const struct subject *s)
 
 static void write_report(const struct subject *s, struct codec_writer *out)
 {
-    codec_pair_cstr(out, "decidedBy", name_decider(&s->t));
+    codec_pair_cstr(out, "decidedBy", name_decider(s));
     if (s->a->level >= LEVEL_PREVIEWED_ACTIONS) {
         const struct fingerprint state = fingerprint_make(s->a, s->xid, &s->t);
         codec_pair_cstr(out, "state", state.text);

@@ -6,7 +6,7 @@
  *   resume   from SUSPENDED to where it was
  *   back     turn back what was not decided
  *   force    to STOPPED: nothing more is called, nothing is taken back; the end
- *   correct  a branch whose call has not succeeded gets another URL or payload
+ *   correct  a branch whose call has not succeeded gets another URL or payload, a caller's query another URL
  *   settle   decide one that is in doubt, or mark a heuristic outcome as reviewed (doubt.h)
  *
  * Nobody acts without a name and a reason, and every act that is not refused is on
@@ -29,6 +29,7 @@
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
 #define BIT(n) (1u << (n))
@@ -341,6 +342,25 @@ static int url_correct(struct apply *a, struct assent_bytes xid, const struct tx
     return database_check(a, xid, t, plan);
 }
 
+bool act_may_correct_query(const struct apply *a, const struct txn *t, struct assent_bytes branch)
+{
+    return a->level >= LEVEL_PATIENT_QUERIES && bytes_equal(branch, bytes_of(SM_WHOLE)) &&
+           t->status != TXN_STOPPED && txn_find_decider(t) == DECIDER_CALLER_QUERIED;
+}
+
+/* The payload names the caller's database, so no other one can respond at the new URL. */
+static int correct_query(struct apply *a, struct assent_bytes xid)
+{
+    const struct assent_bytes url = arg_bytes(a->command, TXN_CORRECT_URL);
+    if (arg_present(a->command, TXN_CORRECT_PAYLOAD) || arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64) ||
+        (arg_present(a->command, TXN_CORRECT_URL) && !bytes_have_prefix(url, bytes_of("http"))))
+        return refuse(a, ASSENT_INVALID, "the query of a caller can only get another http:// or https:// URL");
+    struct txn_callback query = txn_callback_load(a->txn, xid);
+    query.url = url.size > 0 ? url : query.url; /* a preview has none */
+    txn_callback_put(a->txn, xid, &query);
+    return ASSENT_OK;
+}
+
 /* All calls of a branch share the payload. */
 static int branch_correct(struct apply *a, struct assent_bytes xid, const struct txn *t,
                           struct assent_bytes name)
@@ -348,6 +368,8 @@ static int branch_correct(struct apply *a, struct assent_bytes xid, const struct
     struct branch_plan plan;
     struct branch_progress p;
     uint32_t ordinal;
+    if (act_may_correct_query(a, t, name))
+        return correct_query(a, xid);
     if (!branch_load(a->txn, xid, name, &ordinal, &plan))
         return refuse(a, ASSENT_BRANCH_NOT_FOUND, "no branch %.*s", (int)name.size, (const char *)name.base);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
@@ -401,15 +423,18 @@ static void describe_correction(struct apply *a, struct assent_bytes xid, const 
     struct branch_plan plan;
     struct branch_progress p;
     uint32_t ordinal;
-    if (url.size == 0 ||
-        !branch_load(a->txn, xid, arg_bytes(a->command, TXN_CORRECT_BRANCH), &ordinal, &plan)) {
+    const struct assent_bytes name = arg_bytes(a->command, TXN_CORRECT_BRANCH);
+    if (url.size > 0 && act_may_correct_query(a, t, name)) {
+        write_audited_url(txn_callback_load_url(a->txn, xid), before);
+    } else if (url.size > 0 && branch_load(a->txn, xid, name, &ordinal, &plan)) {
+        branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
+        const enum sm_op op = txn_to_repeat(t, &plan, p.status);
+        if (op != 0 && plan.url[op].size > 0)
+            write_audited_url(plan.url[op], before);
+    } else {
         snprintf(out, AUDIT_SUBJECT_BYTES_MAX, "payload replaced");
         return;
     }
-    branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
-    const enum sm_op op = txn_to_repeat(t, &plan, p.status);
-    if (op != 0 && plan.url[op].size > 0)
-        write_audited_url(plan.url[op], before);
     write_audited_url(url, after);
     snprintf(out, AUDIT_SUBJECT_BYTES_MAX, "url %s -> %s%s", before, after,
              payload ? "; payload replaced" : "");
@@ -441,7 +466,9 @@ static int correct_check(struct apply *a, const struct txn *t)
         if (rv != ASSENT_OK)
             return rv;
     }
-    return ((CALLING | WAITING) & BIT(t->status)) != 0 ? ASSENT_OK : txn_decided(a, t);
+    const bool is_calling = ((CALLING | WAITING) & BIT(t->status)) != 0 ||
+                            act_may_correct_query(a, t, arg_bytes(c, TXN_CORRECT_BRANCH));
+    return is_calling ? ASSENT_OK : txn_decided(a, t);
 }
 
 /* Give a branch another URL or payload, and make its call now; of a suspended transaction, when

@@ -81,26 +81,36 @@ static void the_age_of_guard_rows_grows_while_the_cluster_is_idle(void **state)
     assert_int_equal(after.age_s - before.age_s, 50 * day_s);
 }
 
-static struct reply submit_saga(const char *xid, const char *action)
+static struct reply submit_saga(const char *xid, const char *action, const char *compensation)
 {
     char body[512];
     snprintf(body, sizeof body,
              "{\"xid\":\"%s\",\"steps\":[{\"actionUrl\":\"http://127.0.0.1:%u/%s\",\"retryLimit\":1,"
-             "\"compensateUrl\":\"http://127.0.0.1:%u/status/410\"},"
+             "\"compensateUrl\":\"http://127.0.0.1:%u/%s\"},"
              "{\"actionUrl\":\"http://127.0.0.1:%u/refuse\"}]}",
-             xid, service.port, action, service.port, service.port);
+             xid, service.port, action, service.port, compensation, service.port);
     return http_call(&h, 0, "POST", "/api/v1/transaction/saga?waitMs=3000", NULL, body);
 }
 
 static void a_compensation_without_the_row_of_its_action_is_flagged(void **state)
 {
     (void)state;
-    reply_expect(submit_saga("paid", "ok"), 200, "\"status\":\"ROLLED_BACK\"");
+    reply_expect(submit_saga("paid", "ok", "status/410"), 200, "\"status\":\"ROLLED_BACK\"");
     reply_expect(http_call(&h, 0, "GET", "/api/v1/transaction/paid", NULL, NULL), 200,
                  "\"outcome\":\"HEURISTIC\"");
-    struct reply unpaid = submit_saga("unpaid", "fail");
+    struct reply unpaid = submit_saga("unpaid", "fail", "status/410");
     assert_null(strstr(unpaid.body, "ROLLED_BACK")); /* without a success of the action, 410 is an error */
     reply_expect(unpaid, 200, NULL);
+}
+
+static void a_compensation_that_finds_no_work_after_a_success_is_flagged(void **)
+{
+    service.say.headers = "Assent-Work: none\r\n";
+    reply_expect(submit_saga("paid", "ok", "say"), 200, "\"outcome\":\"HEURISTIC\"");
+    reply_expect(http_call(&h, 0, "GET", "/api/v1/transaction/paid", NULL, NULL), 200, "nothing to undo");
+    struct reply unpaid = submit_saga("unpaid", "refuse", "say");
+    assert_null(strstr(unpaid.body, "HEURISTIC"));
+    reply_expect(unpaid, 200, "\"status\":\"ROLLED_BACK\"");
 }
 
 int main(void)
@@ -112,6 +122,7 @@ int main(void)
         T(the_age_of_guard_rows_follows_the_retention),
         T(the_age_of_guard_rows_grows_while_the_cluster_is_idle),
         T(a_compensation_without_the_row_of_its_action_is_flagged),
+        T(a_compensation_that_finds_no_work_after_a_success_is_flagged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

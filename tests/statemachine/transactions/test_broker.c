@@ -235,10 +235,26 @@ static void fencing_is_a_setting_of_kafka(void **state)
 
 int main(void)
 {
+static void a_delay_for_rabbitmqs_plugin_is_refused(void **state)
+{
+#define DELAYED(url, ms) "{'steps':[{'actionUrl':'" url "','headers':{'x-delay':'" ms "'}}]}"
+    struct sm_harness *h = *state;
+    register_both(h);
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':30,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_MESSAGE_SUBMIT, DELAYED("rabbitmq://r/e", "500"));
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':31,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    expect_refusal(h, COMMAND_MESSAGE_SUBMIT, DELAYED("rabbitmq://r/e", "500"), ASSENT_INVALID, "delayMs");
+    expect_refusal(h, COMMAND_MESSAGE_SUBMIT, DELAYED("rabbitmq://r/e", "-x"), ASSENT_INVALID, "delayMs");
+    ok(h, COMMAND_MESSAGE_SUBMIT, DELAYED("rabbitmq://r/e", "0"));
+    ok(h, COMMAND_MESSAGE_SUBMIT, DELAYED("rabbitmq://r/e", "-500"));
+    ok(h, COMMAND_MESSAGE_SUBMIT, DELAYED("kafka://k/t", "500"));
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, sm_harness_setup, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(urls_are_parsed),
         CASE(brokers_need_their_level),
+        CASE(a_delay_for_rabbitmqs_plugin_is_refused),
         CASE(a_registration_is_completed_and_checked),
         CASE(only_messages_go_to_a_registered_broker),
         CASE(a_broker_in_use_stays),

@@ -111,12 +111,42 @@ static void only_the_query_rolls_it_back(void **state)
     assert_int_equal(delegate(h, "p", "row"), ASSENT_TXN_DECIDED);
 }
 
-static void an_old_row_may_have_been_pruned(void **state)
+static void an_absent_row_proves_a_rollback_at_any_age(void **state)
 {
     struct sm_harness *h = *state;
-    sm_advance(h, 2 * DAY_MS);
+    sm_advance(h, 40 * DAY_MS);
+    assert_true(sm_find_horizon(h->sm).age_us >= 40 * DAY_MS * 1000); /* so no row has been pruned */
     report(h, "p", "00", QUERY, FAILURE);
-    check_state(h, "ROLLING_BACK", "UNVERIFIED");
+    check_state(h, "ROLLING_BACK", "");
+}
+
+static int correct(struct sm_harness *h, const char *fields)
+{
+    char args[256];
+    snprintf(args, sizeof args, "{'xid':'p','by':'ann','reason':'moved',%s}", fields);
+    return sm_run(h, COMMAND_TXN_CORRECT, args);
+}
+
+static void an_operator_corrects_the_url_of_the_query(void **state)
+{
+    struct sm_harness *h = *state;
+    sm_advance(h, 5000);
+    report(h, "p", "00", QUERY, ERROR);
+    assert_int_equal(sm_ask(h, QUERY_TXN_ACTIONS, "{'xid':'p','action':'correct','branch':'00'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "pending.0.actions.0"), "correct");
+    assert_string_equal(sm_text(h, "actions.0.calls.0.op"), "query");
+    assert_int_equal(correct(h, "'branch':'b','url':'http://new/q'"), ASSENT_TXN_DECIDED);
+    assert_int_equal(correct(h, "'branch':'00','payload':1"), ASSENT_INVALID);
+    assert_int_equal(correct(h, "'branch':'00','url':'xa://shop'"), ASSENT_INVALID);
+    assert_string_equal(due(h), "");
+    assert_int_equal(correct(h, "'branch':'00','url':'http://new/q'"), ASSENT_OK);
+    assert_string_equal(due(h), "p/00:query");
+    check_state(h, "PREPARING", "");
+    assert_string_equal(sm_text(h, "queryUrl"), "http://new/q");
+    assert_int_equal(sm_ask(h, QUERY_AUDIT, "{'xid':'p'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "acts.0.subject"), "url http://shop/q -> http://new/q");
+    assert_int_equal(conclude(h, "row", true), ASSENT_OK); /* it is still the same row */
+    assert_int_equal(correct(h, "'branch':'00','url':'http://late/q'"), ASSENT_BRANCH_NOT_FOUND);
 }
 
 static void restore(struct sm_harness *h)
@@ -510,7 +540,8 @@ int main(void)
         TEST(the_callers_commit_commits_the_tree),
         TEST(neither_a_timeout_nor_a_late_request_ends_it),
         TEST(only_the_query_rolls_it_back),
-        TEST(an_old_row_may_have_been_pruned),
+        TEST(an_absent_row_proves_a_rollback_at_any_age),
+        TEST(an_operator_corrects_the_url_of_the_query),
         TEST(after_a_restore_the_row_proves_a_commit),
         TEST(after_a_restore_its_absence_proves_nothing),
         TEST(an_operators_rollback_is_flagged),
