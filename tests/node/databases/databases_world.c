@@ -7,6 +7,7 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
+#include "statemachine/binding.h"
 #include "statemachine/store/row.h"
 
 struct sm_resource world_resource;
@@ -39,12 +40,34 @@ static void without_library(void)
     exit(got.outcome == SM_OUTCOME_ERROR && strstr(got.error, "install the package lib") != NULL ? 77 : 1);
 }
 
-bool world_redacts;
+bool world_redacts, world_identifies;
+
+static bool load_binding(void *, struct assent_bytes, struct sm_binding *out)
+{
+    *out = (struct sm_binding){};
+    return true;
+}
+
+static bool accept_binding(void *, struct assent_bytes, uint64_t, const struct sm_binding *)
+{
+    return true;
+}
+
+static bool has_branches(void *, struct assent_bytes)
+{
+    return false;
+}
 
 static void wing_open(void)
 {
-    const struct databases_config config = {
-        .loop = &world_loop, .ca_file = world_ca, .redacts = world_redacts, .resource = find, .tag = tag};
+    const struct databases_config config = {.loop = &world_loop,
+                                            .ca_file = world_ca,
+                                            .redacts = world_redacts,
+                                            .resource = find,
+                                            .tag = tag,
+                                            .load_binding = world_identifies ? load_binding : NULL,
+                                            .bind = world_identifies ? accept_binding : NULL,
+                                            .has_branches = world_identifies ? has_branches : NULL};
     assert_int_equal(databases_open(&world_db, &config), ASSENT_OK);
 }
 

@@ -35,7 +35,7 @@ extern uv_loop_t world_loop;
 extern char world_ca[128]; /* path of the certificates that are trusted; a test that needs them writes it */
 extern struct guard_server world_server;
 extern bool world_postgresql, world_mysql;
-extern bool world_redacts; /* of the next world_reopen() */
+extern bool world_redacts, world_identifies; /* of the next world_reopen() */
 #define PG(postgresql, mariadb) (world_postgresql ? (postgresql) : (mariadb))
 
 /* Start the server with an empty database, open the wing.  Ends the program as skipped where

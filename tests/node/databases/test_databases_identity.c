@@ -195,6 +195,8 @@ static void a_stored_message_follows_its_senders_row(void **)
 {
     char identity[256], scope[INCARNATION_SCOPE_BYTES], key[INCARNATION_KEY_BYTES];
     struct branch b = {.xid = "sent", .branch = SM_WHOLE, .payload = "another", .incarnation = first};
+    world_identifies = true;
+    world_reopen();
     assert_non_null(strstr(world_call(SM_OP_QUERY, &b)->error, "another database than the sender's"));
     snprintf(identity, sizeof identity, "%s", world_run("select identity from assent_database")->cell[0]);
     b.payload = identity;

@@ -233,8 +233,6 @@ static void fencing_is_a_setting_of_kafka(void **state)
     assert_string_equal(sm_text(h, "fencing"), "require");
 }
 
-int main(void)
-{
 static void a_delay_for_rabbitmqs_plugin_is_refused(void **state)
 {
 #define DELAYED(url, ms) "{'steps':[{'actionUrl':'" url "','headers':{'x-delay':'" ms "'}}]}"
@@ -250,6 +248,8 @@ static void a_delay_for_rabbitmqs_plugin_is_refused(void **state)
     ok(h, COMMAND_MESSAGE_SUBMIT, DELAYED("kafka://k/t", "500"));
 }
 
+int main(void)
+{
 #define CASE(name) cmocka_unit_test_setup_teardown(name, sm_harness_setup, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(urls_are_parsed),

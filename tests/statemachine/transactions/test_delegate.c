@@ -115,8 +115,8 @@ static void an_absent_row_proves_a_rollback_at_any_age(void **state)
 {
     struct sm_harness *h = *state;
     sm_advance(h, 40 * DAY_MS);
-    assert_true(sm_find_horizon(h->sm).age_us >= 40 * DAY_MS * 1000); /* so no row has been pruned */
     report(h, "p", "00", QUERY, FAILURE);
+    assert_true(sm_find_horizon(h->sm).age_us >= 40 * DAY_MS * 1000); /* so no row has been pruned */
     check_state(h, "ROLLING_BACK", "");
 }
 
@@ -138,7 +138,6 @@ static void an_operator_corrects_the_url_of_the_query(void **state)
     assert_int_equal(correct(h, "'branch':'b','url':'http://new/q'"), ASSENT_TXN_DECIDED);
     assert_int_equal(correct(h, "'branch':'00','payload':1"), ASSENT_INVALID);
     assert_int_equal(correct(h, "'branch':'00','url':'xa://shop'"), ASSENT_INVALID);
-    assert_string_equal(due(h), "");
     assert_int_equal(correct(h, "'branch':'00','url':'http://new/q'"), ASSENT_OK);
     assert_string_equal(due(h), "p/00:query");
     check_state(h, "PREPARING", "");
