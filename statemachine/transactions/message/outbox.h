@@ -5,17 +5,9 @@
  * operator decide such a message: a submit merely makes the query due.  The query's payload is the identity
  * of the sender's database, so that no other database can respond.
  *
- * 1. Once, the sender calls POST /resource/{resource}/outbox.  The response names the two tables.  It has
- *    the `identity`, and a `location` unless the leader cannot read it.
- * 2. In its transaction, it reads `identity` from the row 1 of `identityTable`, and the location if there is
- *    one (jepsen/workloads/outbox.c has the queries).  If the row is newer than the transaction's snapshot
- *    and the location is that of the response, it uses the response's `identity`.
- * 3. It prepares the message with `resource`, `databaseIdentity` and `databaseLocation`.  After CONFLICT it
- *    starts once more at step 1, because the database may have moved.  `waitFor` and `waitForBranch` act as
- *    a row's `parent` and `parent_branch`.
- * 4. It inserts the guard row (xid, branch, state, token) = (the response's `guardKey`, '00', 1, 0).
- * 5. If the message has a key, it requeues the message as the last step before the commit.
- * 6. After any end of the transaction, it submits the message by its xid.  A rollback gets CONFLICT.
+ * Only the libraries of 0.5 and earlier have sent such messages, and no listener accepts new ones.  What
+ * remains replays old logs and ends the messages that are stored.  The guard row has the key that the prepare
+ * has returned and the branch 00.  `waitFor` and `waitForBranch` act as a row's `parent` and `parent_branch`.
  *
  * The query is also due after `timeoutMs` (10,000), and while the row is locked again after `retryBaseMs`.
  *
