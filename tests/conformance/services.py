@@ -81,7 +81,7 @@ class Service:
     def await_announcement(self):
         """Until its probe has succeeded and it knows its database, a caller delegates."""
         def announces():
-            self.order(id := draw_id(), self.make_call(query=f"?{id}"))
+            self.order(id := draw_id(), self.make_call({"do": "book", "id": id}, query=f"?{id}"))
             return any("assent-query" in request.headers for request, _ in self.gateway.find(id))
 
         if not self.is_announcing:

@@ -35,11 +35,12 @@ SYNCHRONOUS = ["fastapi-psycopg-postgresql"]
 def announcing(shop, proxy):
     async def learn_database():
         async with shop.decide():
-            shop.stock.send()
+            shop.stock.send((shop.stock.saga, 0))
 
     shop.steps._maintenance._probe_url()
     for _ in range(2):  # on SQLite, the first may create the identity
         shop.run(learn_database)
+    asyncio.run(shop.caller._transport.flush_conclusions())
     proxy.seen.clear()
 
 
@@ -90,35 +91,20 @@ def test_a_lock_calls_for_a_delegation(shop, announcing, proxy):
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "wsgi-psycopg-postgresql", "fastapi-aiomysql-mariadb"])
-@pytest.mark.parametrize("has_hidden_step", [False, True])
-def test_a_read_only_caller_asks_the_cluster(shop, announcing, has_hidden_step):
-    class Hiding(httpx.HTTPTransport):
-        """As if another copy of the request had run the step."""
-
-        def handle_request(self, request):
-            response = super().handle_request(request)
-            response.headers["Assent-Begun"] = "false"
-            response.headers.pop("Assent-Ran-Step", None)
-            return response
-
-    async def plan():
-        if has_hidden_step:
-            await shop.stock.call(shop.stock.saga, 5)
-
+@pytest.mark.parametrize("has_step", [False, True])
+def test_a_read_only_caller_may_send_only_requests_without_a_step(shop, has_step):
     async def work():
         if shop.server.name == "mariadb":
             await shop.execute("start transaction read only")
         async with shop.decide():
             if shop.server.name != "mariadb":
                 await shop.execute("set transaction read only")
-            http.post("/run")
+            shop.stock.send(*[(shop.stock.saga, 5)] * has_step)
 
-    shop.stock.plan = plan
-    with create_http(shop.stock.url, transport=Hiding()) as http:
-        with pytest.raises(assent.Error, match="read-only") if has_hidden_step else contextlib.nullcontext():
-            shop.run(work)
+    with pytest.raises(Exception, match="cannot be read-only") if has_step else contextlib.nullcontext():
+        shop.run(work)
     assert list_rows(shop) == []
-    if has_hidden_step:
+    if has_step:
         shop.verify(False)
 
 

@@ -100,7 +100,7 @@ def test_requests_without_a_step_get_no_time_limit(shop, proxy):
             assert (shop.stock.send().headers["Assent-Begun"], tx._deadline) == ("false", None)
 
     shop.run(work)
-    assert (shop.has_order(), list_requests(proxy), shop.tx._deadline) == (True, ["delegate"], None)
+    assert (shop.has_order(), list_requests(proxy)[0], shop.tx._has_row) == (True, "step", False)
 
 
 @for_kinds(SYNCHRONOUS)

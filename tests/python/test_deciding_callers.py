@@ -3,6 +3,7 @@ import asyncio
 import contextlib
 import contextvars
 import secrets
+import threading
 
 import django.conf
 import django.test
@@ -23,8 +24,9 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent._steps.callers import Caller
+from assent._base import blocking
 from assent._steps import serving
+from assent._steps.callers import Caller
 
 SESSIONS = ["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb", "fastapi-sqlite3-sqlite"]
 DJANGO = ["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb", "wsgi-sqlite3-sqlite"]
@@ -704,3 +706,33 @@ def test_a_test_case_cannot_commit_the_step_of_another_service(shop):
             shop.run(lambda: work((shop.stock.saga, 5)))
         transaction.set_rollback(True, "steps")
     shop.verify(False)
+
+
+@for_kinds(["fastapi-asyncpg-postgresql"])
+def test_a_cancelled_caller_leaves_its_rollback_to_the_background(shop, proxy):
+    def hold(forward):
+        has_returned.wait(90)
+        return forward()
+
+    async def work():
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(None) as limit, shop.decide():
+                await shop.work()
+                limit.reschedule(0)
+                await asyncio.Event().wait()
+        assert len(blocking.background_tasks) == 1
+        has_returned.set()
+        await asyncio.wait(blocking.background_tasks)
+
+    has_returned, proxy.faults["transaction/rollback"] = threading.Event(), hold
+    shop.run(work)
+    shop.verify(False)
+
+
+@for_kinds(BOTH)
+def test_a_caller_whose_time_has_run_out_in_an_outage_reports_no_rollback(shop, proxy):
+    refusal = b'{"success": false, "error": {"code": "NO_LEADER", "message": "an outage", "retryable": true}}'
+    proxy.faults["transaction/step"] = lambda forward: (503, refusal)
+    with pytest.raises(assent.Error, match="NO_LEADER|UNREACHABLE"):
+        shop.run(lambda: shop.place(timeout_ms=500))
+    assert (len(set(proxy.seen)), shop.has_order()) == (1, False)  # all attempts have the key of the step

@@ -1,9 +1,14 @@
-"""What the process `script` has in common in both frameworks."""
+"""What the service has in common in both frameworks."""
 import contextlib
+import contextvars
+import dataclasses
 import datetime
 from os import environ
 
 import assent
+from assent._base.scope import get_transaction
+
+trace = contextvars.ContextVar("trace", default=frozendict())
 
 
 def read_seconds(operation, name):
@@ -57,3 +62,34 @@ def send_command(process, command):
 def describe_result(result):
     is_state = isinstance(result, assent.ProcessState)
     return {"status": result.status, "result": result.result, "position": len(result.journal)} if is_state else {}
+
+
+@dataclasses.dataclass
+class Note:
+    id: str
+
+
+def describe_send(action, is_callback):
+    """The URL and the options of the message of a step or callback."""
+    options = {"key": None if action.get("unkeyed") else "journal", "revocation": is_callback and action.get("revocation", False)}
+    return (is_callback and action.get("undoSend")) or action.get("send"), options
+
+
+def list_saga_steps(action):
+    return [assent.Step(one["url"], one["url"], one["payload"]) for one in action["steps"]]
+
+
+def get_xid():
+    return get_transaction().root.xid
+
+
+def enter_call(action):
+    return assent.outside() if action.get("outside") else contextlib.nullcontext()
+
+
+def add_trace(headers):
+    headers.update(trace.get())
+
+
+def continue_trace(headers):
+    return trace.set({name: headers[name] for name in ("traceparent", "tracestate") if name in headers})

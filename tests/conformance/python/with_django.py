@@ -17,7 +17,7 @@ import assent.django
 import assent.httpx
 
 ENGINE = "django.db.backends.sqlite3" if environ["DATABASE_KIND"] == "sqlite" else "django.db.backends.mysql"
-client, guard, receiver, seen_keys = assent.Client(), assent.Guard(key=None), assent.Guard(), set[str]()
+client, guard, receiver, seen_keys = assent.Client(trace=operations.add_trace), assent.Guard(key=None), assent.Guard(), set[str]()
 settings.configure(
     ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], MIDDLEWARE=["assent.django.JoinMiddleware"],
     ASSENT_STEPS=[__name__], ASSENT_CLIENT=client,
@@ -27,10 +27,11 @@ outbox = assent.Outbox(client, environ["RESOURCE"])
 http = assent.httpx.intercept(httpx.Client(timeout=120, trust_env=False, verify=False), environ["SERVICES"].split(","))
 
 
-def record(action, event):
+def record(action, event, is_callback=False):
     connection.cursor().execute("insert into journal (id, event) values (%s, %s)", [action["id"], event])
-    if "send" in action:
-        outbox.send("default", action["send"], {"id": action["id"], "event": event}, key="journal")
+    url, options = operations.describe_send(action, is_callback)
+    if url:
+        outbox.send("default", url, {"id": action["id"], "event": event}, **options)
     if "hook" in action:
         http.get(action["hook"]).raise_for_status()
 
@@ -41,21 +42,27 @@ def record_step(action, event):
         raise assent.Refused("the step was told to fail")
 
 
-@assent.django.saga_step(compensate=lambda action, result: record(action, f"unbook:{result}"), former_names=["reserve"])
+@assent.django.saga_step(compensate=lambda action, result: record(action, f"unbook:{result}", True), former_names=["reserve"])
 def book(action: dict) -> str:
     record_step(action, "book")
     return action["id"].upper()
 
 
-@assent.django.tcc_step(confirm=lambda action: record(action, "confirm"), cancel=lambda action: record(action, "cancel"))
+@assent.django.tcc_step(confirm=lambda action: record(action, "confirm", True),
+                        cancel=lambda action: record(action, "cancel", True))
 def hold(action: dict):
     record_step(action, "hold")
 
 
-@assent.django.saga_step(compensate=lambda action, committed: record(action, f"refund:{str(committed).lower()}"),
+@assent.django.saga_step(compensate=lambda action, committed: record(action, f"refund:{str(committed).lower()}", True),
                          always_compensate=True)
 def charge(action: dict):
     record_step(action, "charge")
+
+
+@assent.django.saga_step(compensate=lambda argument: record({"id": argument.id}, "unnote"))
+def note(argument: operations.Note):
+    record({"id": argument.id}, "note")
 
 
 def run_action(action):
@@ -65,9 +72,14 @@ def run_action(action):
         case "call":
             headers = {"Idempotency-Key": action["key"]} if "key" in action else {}
             body = {name: action[name] for name in ("actions", "key") if name in action}
-            http.post(action["url"], json=body, headers=headers).raise_for_status()
+            with operations.enter_call(action):
+                http.post(action["url"], json=body, headers=headers).raise_for_status()
         case "saga":
-            outbox.start_saga("default", [assent.Step(one["url"], one["url"], one["payload"]) for one in action["steps"]])
+            outbox.start_saga("default", operations.list_saga_steps(action))
+        case "nested":
+            client.saga(operations.list_saga_steps(action), parent=operations.get_xid())
+        case "note":
+            note(operations.Note(action["id"]))
         case "savepoint":
             with transaction.atomic():
                 run_actions(action["actions"])
@@ -134,6 +146,7 @@ def command_process(request):
 
 def place_order(request):
     body, tx, outcome = json.loads(request.body), None, "committed"
+    operations.continue_trace(request.headers)
     try:
         with client.transaction(decided_by="default", timeout_ms=body.get("timeoutMs")) as tx:
             record(body, "order")

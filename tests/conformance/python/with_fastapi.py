@@ -17,7 +17,7 @@ import assent.httpx
 
 URL = "postgresql+asyncpg://{DATABASE_USER}@127.0.0.1:{DATABASE_PORT}/{DATABASE_NAME}".format_map(environ)
 sessions = async_sessionmaker(create_async_engine(URL, pool_size=4, max_overflow=0))
-client, steps, guard = assent.AsyncClient(), assent.Steps(sessions), assent.AsyncGuard(key=None)
+client, steps, guard = assent.AsyncClient(trace=operations.add_trace), assent.Steps(sessions), assent.AsyncGuard(key=None)
 receiver, seen_keys, tasks = assent.AsyncGuard(), set[str](), set[object]()
 outbox = assent.AsyncOutbox(client, environ["RESOURCE"])
 http = assent.httpx.intercept(httpx.AsyncClient(timeout=120, trust_env=False, verify=False), environ["SERVICES"].split(","))
@@ -25,10 +25,11 @@ app = fastapi.FastAPI()
 app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=client)
 
 
-async def record(session, action, event):
+async def record(session, action, event, is_callback=False):
     await session.execute(text("insert into journal (id, event) values (:id, :event)"), {"id": action["id"], "event": event})
-    if "send" in action:
-        await outbox.send(session, action["send"], {"id": action["id"], "event": event}, key="journal")
+    url, options = operations.describe_send(action, is_callback)
+    if url:
+        await outbox.send(session, url, {"id": action["id"], "event": event}, **options)
     if "hook" in action:
         (await http.get(action["hook"])).raise_for_status()
 
@@ -40,7 +41,7 @@ async def record_step(session, action, event):
 
 
 async def unbook(session, action: dict, result: str):
-    await record(session, action, f"unbook:{result}")
+    await record(session, action, f"unbook:{result}", True)
 
 
 @steps.saga_step(compensate=unbook, former_names=["reserve"])
@@ -50,11 +51,11 @@ async def book(session, action: dict) -> str:
 
 
 async def confirm(session, action: dict):
-    await record(session, action, "confirm")
+    await record(session, action, "confirm", True)
 
 
 async def cancel(session, action: dict):
-    await record(session, action, "cancel")
+    await record(session, action, "cancel", True)
 
 
 @steps.tcc_step(confirm=confirm, cancel=cancel)
@@ -63,7 +64,7 @@ async def hold(session, action: dict):
 
 
 async def refund(session, action: dict, committed: bool):
-    await record(session, action, f"refund:{str(committed).lower()}")
+    await record(session, action, f"refund:{str(committed).lower()}", True)
 
 
 @steps.saga_step(compensate=refund, always_compensate=True)
@@ -71,10 +72,20 @@ async def charge(session, action: dict):
     await record_step(session, action, "charge")
 
 
+async def unnote(session, argument: operations.Note):
+    await record(session, {"id": argument.id}, "unnote")
+
+
+@steps.saga_step(compensate=unnote)
+async def note(session, argument: operations.Note):
+    await record(session, {"id": argument.id}, "note")
+
+
 async def call(action):
     headers = {"Idempotency-Key": action["key"]} if "key" in action else {}
     body = {name: action[name] for name in ("actions", "key") if name in action}
-    (await http.post(action["url"], json=body, headers=headers)).raise_for_status()
+    with operations.enter_call(action):
+        (await http.post(action["url"], json=body, headers=headers)).raise_for_status()
 
 
 async def start_call(action):
@@ -90,7 +101,11 @@ async def run_action(action, session):
         case "call":
             await (call(action) if action.get("await", True) else start_call(action))
         case "saga":
-            await outbox.start_saga(session, [assent.Step(one["url"], one["url"], one["payload"]) for one in action["steps"]])
+            await outbox.start_saga(session, operations.list_saga_steps(action))
+        case "nested":
+            await client.saga(operations.list_saga_steps(action), parent=operations.get_xid())
+        case "note":
+            await note(operations.Note(action["id"]))
         case "savepoint":
             savepoint = await session.begin_nested()
             try:
@@ -171,7 +186,8 @@ async def report_health():
 
 
 @app.post("/order")
-async def place_order(body: dict):
+async def place_order(body: dict, request: fastapi.Request):
+    operations.continue_trace(request.headers)
     tx, outcome = None, "committed"
     try:
         options = {"timeout_ms": body["timeoutMs"]} if "timeoutMs" in body else {}

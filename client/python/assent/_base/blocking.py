@@ -16,8 +16,10 @@ from typing import Any, Concatenate, NoReturn, cast
 import anyio
 
 CLEANUP_SECONDS = 10.0
+GRACE_SECONDS = 0.5
 
 is_blocking = contextvars.ContextVar("is_blocking", default=False)
+background_tasks: set[asyncio.Task[None]] = set()
 
 
 def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
@@ -126,6 +128,16 @@ async def await_to_end(work: Coroutine[Any, Any, None]) -> None:
         finally:
             if cancellation is not None:
                 raise cancellation
+
+
+async def finish_in_background(work: Coroutine[Any, Any, None]) -> None:
+    """For the clean-up of a task that is cancelled, which waits only briefly for it."""
+    if is_blocking.get() or not is_in_event_loop():
+        return await work
+    background_tasks.add(task := asyncio.create_task(work))
+    task.add_done_callback(background_tasks.discard)
+    with shield():
+        await asyncio.wait([task], timeout=GRACE_SECONDS)
 
 
 class BlockingContext[T]:

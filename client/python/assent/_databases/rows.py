@@ -1,6 +1,7 @@
 """The guard rows of one call.  client/guard/scope.h specifies the steps."""
 
 import contextlib
+import hashlib
 import re
 import secrets
 import time
@@ -49,6 +50,8 @@ from scoped s left join plain p on true"""
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
 IDENTITY_KEY = "assent-steps", "database"
 UNDO = "!undo:"  # precedes the branch in an outbox row that the leader may discard with that of the branch's work
+PARK = "!park:"  # likewise, but the leader parks the row and flags the transaction
+DESTINATION = "!to:"  # begins the branch of the row which says where the work has sent a message
 SENT = "!sent"  # follows the branch in the key of the row which says that its work has sent a message
 BRANCH_CHARACTERS_MAX = 128
 
@@ -154,6 +157,11 @@ def describe_missing_result(database: Database, table: str) -> Error:
 class Row(NamedTuple):
     state: int
     token: int
+
+
+class UndoneSend(NamedTuple):
+    parent: Call  # of the compensation's message
+    needs_key: bool  # or the message is discarded, since no consumer can have seen that of the work
 
 
 class OtherTable(Exception):
@@ -304,26 +312,35 @@ class Rows:
             self._state = new
         return is_replaced
 
-    def _name_send_marker(self) -> tuple[str, str]:
-        return self._key, self._call.branch[: BRANCH_CHARACTERS_MAX - len(SENT)] + SENT
+    def _name_send_marker(self) -> str:
+        return self._call.branch[: BRANCH_CHARACTERS_MAX - len(SENT)] + SENT
 
-    async def record_send(self) -> None:
+    def _name_destination_marker(self, destination: str) -> str:
+        return DESTINATION + hashlib.sha256(f"{self._call.branch}\n{destination}".encode()).hexdigest()[:32]
+
+    async def record_send(self, destination: str) -> None:
         """The work has sent a message that leaves only if the global transaction commits."""
-        await self._database.execute(
-            self._database.UPSERT.format(table=self._table), *self._name_send_marker(), CONFIRMED, 0
-        )
+        for branch in self._name_send_marker(), self._name_destination_marker(destination):
+            await self._database.execute(
+                self._database.UPSERT.format(table=self._table), self._key, branch, CONFIRMED, 0
+            )
 
-    async def find_undone_send(self) -> Call | None:
-        """If the call undoes work that has sent such a message, return the parent of its own messages."""
-        call, database, marker = self._call, self._database, self._name_send_marker()
-        if call.op != "cancel":
+    async def _read_marker(self, branch: str) -> int:
+        """A plain read would take the snapshot, and a locking read of a missing row would block other branches."""
+        database = self._database
+        row = await database.execute(database.UPSERT.format(table=self._table), self._key, branch, TOMBSTONE, 0)
+        sql = f"select state from {self._table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
+        row = row or await database.execute(sql, self._key, branch)
+        return int(row[0]) if row else TOMBSTONE
+
+    async def find_undone_send(self, destination: str, is_revocation: bool) -> UndoneSend | None:
+        """If the call undoes work that has sent such a message, say what becomes of its own."""
+        call = self._call
+        if call.op != "cancel" or await self._read_marker(self._name_send_marker()) == TOMBSTONE:
             return None
-        # A plain read would take the snapshot, and a locking read of a missing row would block other branches.
-        await database.execute(database.UPSERT.format(table=self._table), *marker, TOMBSTONE, 0)
-        sql = f"select 1 from {self._table} where xid = ? and branch = ? and state = {CONFIRMED}{database.NO_SNAPSHOT}"
-        if not await database.execute(sql, *marker):
-            return None
-        return Call(xid=call.xid, branch=(UNDO + call.branch)[:BRANCH_CHARACTERS_MAX], op=call.op)
+        revokes = is_revocation or await self._read_marker(self._name_destination_marker(destination)) == CONFIRMED
+        branch = ((UNDO if revokes else PARK) + call.branch)[:BRANCH_CHARACTERS_MAX]
+        return UndoneSend(Call(xid=call.xid, branch=branch, op=call.op), needs_key=revokes)
 
     async def write_evidence(self, result: str | None = None) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""

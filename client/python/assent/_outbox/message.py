@@ -91,6 +91,14 @@ class Message:
     saga: dict[str, Any] | None = None  # the fields of its submission, in place of `value`
     signer: Callable[[str], str] | None = None  # derives the `signingKey` from the xid
     refusal: str = ""  # if it cannot wait for a global transaction, the error within one
+    is_independent: bool = False
+    is_revocation: bool = False
+    destination: str = ""  # in place of `url`, for comparing the message of a compensation with those of its step
+
+    def declare(self, independent: bool, revocation: bool) -> None:
+        if independent and revocation:
+            raise ValueError("a message cannot be both independent and a revocation")
+        self.is_independent, self.is_revocation = independent, revocation
 
     def complete(self, xid: str) -> tuple[str | bytes | None, dict[str, Any]]:
         """Return the value and the fields of its row."""

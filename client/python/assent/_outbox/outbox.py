@@ -219,7 +219,8 @@ class BaseOutbox[C: BaseClient]:
             return None
         return parent
 
-    async def _write(self, transaction: object, message: Message, has_key: bool, is_independent: bool) -> str:
+    async def _write(self, transaction: object, message: Message, has_key: bool) -> str:
+        is_independent, destination = message.is_independent, message.destination or message.url
         if (integration := find_integration(transaction)) is None:
             raise TypeError(NO_FRAMEWORK)
         sender: FrameworkSender = await integration.open_sender(transaction, self._resource)
@@ -243,11 +244,11 @@ class BaseOutbox[C: BaseClient]:
         parent = None if is_independent else self._find_parent(sender.database)
         if local is not None and local.rows is not None and not is_independent:
             if parent is not None and parent.op == "try":  # the message of an action may leave at once
-                await local.rows.record_send()
-            elif (undone := await local.rows.find_undone_send()) is not None:  # no consumer has seen that message
-                if message.ordering_key is None:
+                await local.rows.record_send(destination)
+            elif (undone := await local.rows.find_undone_send(destination, message.is_revocation)) is not None:
+                if undone.needs_key and message.ordering_key is None:
                     return ""
-                parent = undone
+                parent = undone.parent
         branch = None if is_independent or local is None else local.xa_branch
         return await self._send_row(sender, pending, message, parent or branch)
 
@@ -272,15 +273,17 @@ class AsyncOutbox(BaseOutbox[AsyncClient]):
         same `key` are delivered in order.  `payload` is sent as JSON, unless it is bytes, or a str with
         `content_type`; None with a key is a tombstone.  Within a global transaction the message waits for all its
         parts to commit.  With `independent` it waits only for its own, so it still rolls back with an XA branch.
-        If a step or try has sent such a message, those of its undo are discarded too, unless a later message of their
-        key has left.  Without a key their xid is empty.
+        If a step or try has sent such a message, its undo's messages to the same URL are discarded too, unless a later
+        message of their key has left.  Without a key their xid is empty.  The undo's messages to another URL are parked
+        for an operator, unless they are `independent`, or a `revocation`, which counts as one to the same URL.
         Other keywords are further fields of a message, such as `headers`.
         """
-        is_independent = fields.pop("independent", False)
+        declared = fields.pop("independent", False), fields.pop("revocation", False)
         message = create_message(url, payload, key, fields)
         message.signer = self._find_signer([url])
         self._add_trace(message.fields)
-        return await self._write(transaction, message, key is not None, is_independent)
+        message.declare(*declared)
+        return await self._write(transaction, message, key is not None)
 
     @delay_commit
     async def start_saga(
@@ -288,15 +291,17 @@ class AsyncOutbox(BaseOutbox[AsyncClient]):
     ) -> str:
         """Run a saga if and only if the open transaction commits, and return its xid.
 
-        `transaction` and `independent` are as in `send()`, and the other arguments as in `Client.saga()`.
+        `transaction`, `independent` and `revocation` are as in `send()`, and the other arguments as in `Client.saga()`.
         """
-        is_independent = fields.pop("independent", False)
+        declared = fields.pop("independent", False), fields.pop("revocation", False)
         if not steps:
             raise ValueError("steps is empty: the saga would do nothing")
         saga = _json.name_fields(steps=list_fields(steps), **fields)
         self._add_trace(saga)
         message = Message(SAGA_URL, None, None, {}, {}, xid, saga, self._find_signer(list_urls(saga["steps"])))
-        return await self._write(transaction, message, False, is_independent)
+        message.declare(*declared)
+        message.destination = " ".join(map(str, [SAGA_URL, *list_urls(saga["steps"])]))
+        return await self._write(transaction, message, False)
 
 
 class Outbox(BaseOutbox[Client]):

@@ -185,4 +185,5 @@ async def deliver_step(transport: Transport, block: GuardedBlock, call: StepCall
     except Error as error:
         if error.code not in FINAL:
             raise
-        log.warning("the cluster refuses the acknowledgement of branch %r of %r: %s", call.branch, call.xid, error)
+        write = log.error if error.code == "CONFLICT" else log.warning  # it has stored another outcome
+        write("the cluster refuses the acknowledgement of branch %r of %r: %s", call.branch, call.xid, error)

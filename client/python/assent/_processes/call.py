@@ -51,6 +51,7 @@ class CallTransaction(DecidedTransaction):
         begun = await self._advance({**self._call_fields, **own, "payload": query.payload})
         self._is_on_demand = True  # whatever its timeout is
         self._note_begin(begun["incarnation"])
+        self._count_work(is_confirmed=True)  # its row has the result
 
     def keep_result(self, result: Any) -> None:
         self.result = result

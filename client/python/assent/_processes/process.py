@@ -115,9 +115,11 @@ class BaseProcess[T]:
             harness.recording._add_command(verb, self.name, fields)
         if transaction is None or self._outbox is None:
             return {} if harness.is_offline() else await self._transport.request("POST", f"process/{verb}", fields)
-        message = Message(f"process:{verb}", encode(fields), key, {}, {}, refusal=IN_STEP.format(verb))
+        message = Message(
+            f"process:{verb}", encode(fields), key, {}, {}, refusal=IN_STEP.format(verb), is_independent=True
+        )
         self._outbox._add_trace(message.fields)
-        await self._outbox._write(transaction, message, has_key=True, is_independent=True)
+        await self._outbox._write(transaction, message, has_key=True)
         return {}
 
     async def _start(self, xid: str, args: Sequence[Any], options: Mapping[str, Any]) -> bool | None:

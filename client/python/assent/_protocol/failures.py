@@ -86,5 +86,9 @@ class Outage:
         if self._since is None and len(self._failed) == self._endpoints:
             self._since = time.monotonic()
 
+    def is_failing(self) -> bool:
+        """Whether the last attempt has failed."""
+        return bool(self._failed)
+
     def is_down(self) -> bool:
         return (since := self._since) is not None and time.monotonic() - since >= OUTAGE_SECONDS

@@ -25,6 +25,7 @@ from .._base.tracing import drop_invalid_trace, inject_trace
 from .._errors import Error, OutcomeUnknown, log
 from .batches import MEMBER_BYTES_MAX, MEMBERS_MAX, Member, Queue, distribute_responses, encode_batch
 from .cluster import IDENTITY_HEADER, NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
+from .conclusions import PATH as CONCLUSION
 from .conclusions import Conclusion, Conclusions
 from .failures import NOT_RUN, PROXY_OUTAGES, STORED, UPGRADE, Failure, parse_response
 from .http import Address, NotConnected, Pool, Request, Response
@@ -210,6 +211,10 @@ class Transport:
         binding = self._locate()._membership.binding
         return binding.cluster.identity if binding else ""
 
+    def is_failing(self) -> bool:
+        """Whether its last attempt has found no working node."""
+        return self._locate()._membership.outage.is_failing()
+
     async def check_identity(self, theirs: str, xid: str, due: float | None = None) -> None:
         """Fail unless the caller, whose transaction is `xid`, uses the same cluster."""
         if await self.fetch_identity(due) != theirs:
@@ -313,6 +318,8 @@ class Transport:
                 limit, last_tries = min(limit, URGENT_SECONDS + wait), last_tries + 1
             try:
                 binding, index = await here._select_node(min(limit, timeout / 3, rounds * PROBE_SECONDS))
+                if path == CONCLUSION and ran_in is not None and ran_in.identity == binding.cluster.identity:
+                    ran_in = binding.cluster
                 if ran_in not in (None, NO_IDENTITY, binding.cluster):
                     raise Error("FOREIGN", f"{binding.cluster} has replaced {ran_in}, where the request may have run")
                 binding.check_work(path, xid, given_key)
@@ -587,16 +594,18 @@ class Transport:
         body: bytes | None,
         limit: float,
     ) -> dict[str, Any]:
-        encoded = await self._encode({**headers, **binding.headers})
+        is_conclusion = target.startswith(f"/api/v1/{CONCLUSION}")  # which a restored cluster must get too
+        identity = {IDENTITY_HEADER: binding.cluster.identity} if is_conclusion else binding.headers
+        encoded = await self._encode({**headers, **identity})
         try:
             if len(self._nodes) > 1 and time.monotonic() >= self._forward_until:
                 direct = {**encoded, b"X-Assent-Forward": b"never"}
                 response = await self._send(self._nodes[index], method, target, direct, body, limit)
                 if response.status_code != 307:
-                    return self._accept_response(binding, index, response)
+                    return self._accept_response(binding, index, response, is_conclusion)
                 index = await self._follow_redirect(binding, response.headers.get("Location", ""), index)
             response = await self._send(self._nodes[index], method, target, encoded, body, limit)
-            return self._accept_response(binding, index, response)
+            return self._accept_response(binding, index, response, is_conclusion)
         except Failure as failure:
             if failure.status == 0:
                 binding.confirmed.discard(index)
@@ -604,11 +613,13 @@ class Transport:
                 self._pass_node(index)
             raise
 
-    def _accept_response(self, binding: Binding, index: int, response: Response) -> dict[str, Any]:
+    def _accept_response(self, binding: Binding, index: int, response: Response, is_conclusion: bool) -> dict[str, Any]:
         node, status = self._nodes[index], response.status_code
         cluster = read_cluster(response.headers)
         if cluster == binding.cluster:
             self._membership.verified_at = time.monotonic()
+        elif is_conclusion and cluster.identity == binding.cluster.identity:
+            binding.confirmed.discard(index)  # the next request finds the new generation
         elif cluster == UNKNOWN:
             pass  # it has refused the request if that named a cluster
         elif cluster == NO_IDENTITY:

@@ -22,13 +22,14 @@ from .._databases.savepoints import has_changes, has_work, record_call
 from .._databases.tables import TABLES_HEADER
 from .._errors import Error, OutcomeUnknown, Refused, log
 from .._protocol.cluster import IDENTITY_HEADER
+from .._protocol.requests import post_undecided
 from .._protocol.transport import quote
 from .._transactions.client import AsyncClient, Client
 from .._transactions.deferred import DeferredTransaction
 from .._transactions.global_block import run_global
 from .._transactions.handles import AsyncTransaction, Transaction
 from .._transactions.lock_waits import LockWatch
-from .._transactions.root import Invitation
+from .._transactions.root import PREFIX, Invitation
 from .._transactions.transaction import BaseTransaction
 from .propagation import (
     ANNOUNCED_HEADER,
@@ -117,9 +118,10 @@ class JoinedRequest:
             if is_deferred:
                 kind, labels = DeferredTransaction, parse_labels(self.request.headers.get(LABELS_HEADER, ""))
                 fields |= {"incarnation": invitation.incarnation, "labels": labels, "cluster": cluster}
-                fields["query"] = invitation.query
+                fields |= {"query": invitation.query, "claims": invitation.claims}
             else:
                 await self._check_parent(invitation)
+                await self._register_claims(invitation)
             async with contextlib.AsyncExitStack() as stack:
                 after = await stack.enter_async_context(contextlib.AsyncExitStack())
                 block: Any = run_global(kind, transport, 0, GUARD_TABLE, fields, is_joined=True)
@@ -162,10 +164,12 @@ class JoinedRequest:
             return
         vote = read_vote(status, headers, tx.xid, tx._get_caller_branch())
         tx.root.open_requests.add(tx.xid)
-        tx._count_request(vote.is_announced)
+        if vote.begun != "false":
+            tx._count_work(vote.is_announced)
+            tx._is_claimed = True  # by the copy that it has forwarded
         tx._failed_step = tx._failed_step or vote.failed_step
-        if vote.word in ("commit", "empty") and not vote.contradiction:
-            await tx._follow_request(tx.xid, vote.begun, vote.has_step)
+        if vote.word in ("commit", "empty") and vote.begun is not None:
+            await tx._follow_request(tx.xid, vote.begun)
             tx._has_confirms |= vote.has_confirms
             if vote.has_step:
                 await record_call(tx._scope, "step", "a step of the forwarded request")
@@ -246,6 +250,19 @@ class JoinedRequest:
             if parent.get("incarnation") != invitation.incarnation:
                 raise Error("TXN_NOT_FOUND", "another transaction has the caller's xid")
 
+    async def _register_claims(self, invitation: Invitation) -> None:
+        """The nested transaction excludes the other copies of this request, but not those of the earlier ones."""
+        if not invitation.claims:
+            return
+        fields: dict[str, Any] = {"xid": invitation.parent, "claims": invitation.claims}
+        if invitation.incarnation:
+            fields["incarnation"] = invitation.incarnation
+        elif invitation.parent.startswith(PREFIX):
+            fields |= parse_labels(self.request.headers.get(LABELS_HEADER, ""))
+            fields["transaction_timeout_ms"] = invitation.timeout_ms
+        branch = BaseTransaction._draw_step_branch()
+        await post_undecided(self._client._transport, "transaction/step", branch=branch, **fields)
+
     def _explain(self, message: str) -> None:
         self.headers[REFUSAL_HEADER] = format_header(message)
 
@@ -258,7 +275,7 @@ class JoinedRequest:
             cause = f"{error}; both services must use the same cluster and namespace"
         elif isinstance(error, Error) and error.code == "TXN_DECIDED":
             cause = f"{error}; the transaction has already ended, for example at its timeout"
-        elif isinstance(error, Error) and error.code == "EXISTS":
+        elif isinstance(error, Error) and error.code in ("EXISTS", "BRANCH_EXISTS"):
             cause = f"{error}; {REPEATED}"
         elif isinstance(error, Error):
             cause, status = str(error), 503 if error.code == "UNREACHABLE" else status

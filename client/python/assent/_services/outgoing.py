@@ -16,6 +16,7 @@ from .._errors import Error, OutcomeUnknown
 from .._protocol.cluster import IDENTITY_HEADER
 from .._transactions.transaction import BaseTransaction
 from .propagation import (
+    CLAIMS_HEADER,
     DECIDER_HEADER,
     KEEPS_METHOD,
     LABELS_HEADER,
@@ -121,12 +122,12 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
 
     async def _dismiss(self) -> bool:
         """Its response says that it has registered nothing."""
-        return not self.xid or await self._tx._dismiss_request(self.xid)
+        return not self.xid or await self._tx._dismiss_request(self.xid, self._message.may_write())
 
-    async def _end_lookup(self, begun: str | None) -> bool:
+    async def _end_lookup(self, begun: str) -> bool:
         if begun == "false":
             return await self._dismiss()
-        await self._tx._follow_request(self.xid, begun, has_step=False)
+        await self._tx._follow_request(self.xid, begun)
         return await self._tx._end_child(self.xid)
 
     async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
@@ -137,8 +138,8 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
         refusal, is_success = headers.get(REFUSAL_HEADER), 200 <= status < 300
         if self.xid:
             found = read_vote(status, headers, self.xid, self._tx._get_caller_branch())
-            if self._message.may_write() or found.begun != "false":
-                self._tx._count_request(found.is_announced)
+            if found.begun != "false":
+                self._tx._count_work(found.is_announced)
         else:
             found = Vote("empty" if status == HTTPStatus.NOT_FOUND else "commit", "false")
         vote, begun = found.word, found.begun
@@ -148,8 +149,11 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
         if found.contradiction:
             self._tx._scope.fail(f"the response to {self._name} {found.contradiction}", None if is_success else status)
             return None
-        if vote == "commit" and may_commit(status):
-            await self._tx._follow_request(self.xid, begun, found.has_step)
+        if vote == "commit" and may_commit(status) and begun is not None:
+            if begun == "false" and self._message.may_write() and not await self._dismiss():
+                self._tx._fail(f"{self._name} has run no step, but the cluster cannot confirm that no copy of it has")
+                return None
+            await self._tx._follow_request(self.xid, begun)
             self._tx._has_confirms |= found.has_confirms
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
@@ -166,14 +170,14 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
             self._tx._accept_vote(self)
             return None
         if is_success and vote is None and self._message.is_try_of(self._tx.xid):  # its cancel undoes it
-            await self._tx._follow_request(self.xid, "false", has_step=False)
+            await self._tx._follow_request(self.xid, "false")
             self._tx._accept_vote(self)
             return None
         if is_success and vote is None and begun == "false" and await self._dismiss():  # as from a mock
             self._tx._accept_vote(self)
             return None
         is_lookup = status == HTTPStatus.NOT_FOUND and vote == "empty" and not self._message.may_write()
-        if is_lookup and await self._end_lookup(begun):
+        if is_lookup and begun is not None and await self._end_lookup(begun):
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
@@ -203,8 +207,8 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
         elif 400 <= status < 500 and not self._message.may_write() and not refusal:
             failure += "; a query whose refusal you handle belongs in assent.outside()"
         self._tx._scope.fail(failure, status)
-        if begun not in (None, "true", "false"):  # which saves the rollback a claim
-            await self._tx._follow_request(self.xid, begun, has_step=False)
+        if begun is not None and begun not in ("true", "false"):  # which saves the rollback a claim
+            await self._tx._follow_request(self.xid, begun)
         if is_success or vote == "heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
         return None
@@ -249,7 +253,7 @@ class Services:
             if not call.has_response and header.startswith(f"xid={call.xid},"):
                 if call.attempts[0].url == message.url or (signed := await self.begin_call(message)) is None:
                     return call
-                await call._tx._follow_request(call.xid, "false", has_step=False)  # it has not been sent
+                await call._tx._follow_request(call.xid, "false")  # it has not been sent
                 call.replace(signed)  # the authentication has changed the URL
                 return signed
         return await self.begin_call(message) if header or find_repeated_call(message) else None
@@ -258,7 +262,7 @@ class Services:
         """Add the headers of a request that joins."""
         method, url, headers, _ = message
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
-            for name in IDENTITY_HEADER, TABLES_HEADER, DECIDER_HEADER, LABELS_HEADER, QUERY_HEADER:
+            for name in IDENTITY_HEADER, TABLES_HEADER, DECIDER_HEADER, LABELS_HEADER, QUERY_HEADER, CLAIMS_HEADER:
                 headers.pop(name, None)
         is_listed = any(is_within(url, service) for service in self._urls)
         if (tx := get_transaction()) is None:
@@ -282,6 +286,8 @@ class Services:
         headers[TRANSACTION_HEADER] = format_invitation(invitation, self._key, method, url.raw_path.decode())
         if invitation.query is not None:
             headers[QUERY_HEADER] = format_query(invitation.query, invitation.parent, self._key)
+        if invitation.claims:
+            headers[CLAIMS_HEADER] = invitation.claims
         headers.update(tx._tables.format_header())
         if cluster := tx._cluster or tx._transport.get_identity():
             headers[IDENTITY_HEADER] = cluster

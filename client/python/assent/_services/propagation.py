@@ -19,6 +19,7 @@ TRANSACTION_HEADER = "Assent-Transaction"
 DECIDER_HEADER = "Assent-Decided-By"
 LABELS_HEADER = "Assent-Begin"
 QUERY_HEADER = "Assent-Query"
+CLAIMS_HEADER = "Assent-Claims"
 ANNOUNCED_HEADER = "Assent-Announced"
 CONFIRMS_HEADER = "Assent-Confirms"
 FAILED_HEADER = "Assent-Failed-Step"
@@ -36,6 +37,8 @@ FORMAT = re.compile(
     r",v1=([0-9a-f]{64})"
 )
 QUERY_FORMAT = re.compile(r"([!-~]{1,4096}),v1=([0-9a-f]{64})")
+CLAIM = r"xa-[0-9a-f]{32}\.[0-9a-f]{16}"
+CLAIMS_FORMAT = re.compile(rf"{CLAIM}(?:,{CLAIM}){{0,30}}")
 EXAMPLE = ["/credit", "/stock/**"]
 LISTED_PARTICIPANT = (
     "this path requires a transaction, but a participant's call has none: remove the path from `required` or "
@@ -96,7 +99,7 @@ def sign(key: bytes, fields: str, method: str, target: str) -> str:
 
 
 def format_invitation(invitation: Invitation, key: bytes, method: str, target: str) -> str:
-    xid, parent, incarnation, timeout_ms, _ = invitation
+    xid, parent, incarnation, timeout_ms, *_ = invitation
     parent, timeout_ms = quote(parent, safe=""), max(1, min(timeout_ms, TIMEOUT_MS_MAX))
     fields = f"xid={xid},parent={parent},incarnation={incarnation},timeoutMs={timeout_ms}"
     return f"{fields},v1={sign(key, fields, method, target)}"
@@ -115,7 +118,9 @@ def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
         )
     header = request.headers.get(QUERY_HEADER)
     query = None if header is None else verify_query(header, unquote(parent), keys)
-    return Invitation(xid, unquote(parent), incarnation, int(timeout_ms), query)
+    if (claims := request.headers.get(CLAIMS_HEADER)) is not None and not CLAIMS_FORMAT.fullmatch(claims):
+        raise Refused(f"{CLAIMS_HEADER} is malformed", 400)
+    return Invitation(xid, unquote(parent), incarnation, int(timeout_ms), query, claims or "")
 
 
 def sign_query(key: bytes, xid: str, fields: str) -> str:

@@ -72,7 +72,7 @@ def read_vote(status: int, headers: Mapping[str, str], xid: str, branch: str) ->
         return Vote(None, None, contradiction=contradiction)
     return Vote(
         found[VOTE_HEADER].partition("=")[2] if VOTE_HEADER in found else None,
-        found.get(BEGUN_HEADER),
+        found.get(BEGUN_HEADER, "true" if found.get(VOTE_HEADER) == f"{xid}=commit" else None),
         STEP_HEADER in found,
         CONFIRMS_HEADER in found,
         bool(branch) and ANNOUNCED_HEADER in found,

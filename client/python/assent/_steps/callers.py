@@ -12,7 +12,7 @@ from .._databases.database import ENDED, Database, read_error_code, repeat_if_st
 from .._databases.mysql import ER_UNUSABLE
 from .._databases.rows import OtherTable, Rows, check_table, describe_missing_result, is_missing_table, read_identity
 from .._databases.sqlite import Sqlite
-from .._errors import Error
+from .._errors import Error, add_note
 from .._participants.guarded_block import ABORTED, create_missing_table, run_alone
 from .._protocol.transport import Transport
 from .._transactions.root import Query
@@ -27,9 +27,8 @@ Hook = Callable[[], Coroutine[Any, Any, None]]
 SAVEPOINT = "assent_caller"
 ANNOUNCED_BYTES_MAX = 1300  # encoded as a form, they fit a header of 4 KiB
 ER_NO_SAVEPOINT = 1305
-# The transaction, the server or the file is read-only.  These errors leave the transaction as it is.
-READ_ONLY = 1792, 1290, "SQLITE_READONLY"
-IS_READ_ONLY = "select 1 where pg_catalog.current_setting('transaction_read_only') = ?"
+READ_ONLY_CODES = "25006", 1792, 1290, "SQLITE_READONLY"
+READ_ONLY = "a caller with steps, here or in a called service, records its commit in a row, and so cannot be read-only"
 AUTOCOMMIT = "decided_by needs a local transaction, but its connection commits each statement by itself"
 LOCKED = (
     "SQLite has one lock, which the caller's transaction holds once it has used the database: call the steps of that "
@@ -238,19 +237,16 @@ class Caller:
         await self._insert_row()
         return identity
 
-    async def write_row(self, xid: str, cluster: str, transport: Transport, is_needed: bool) -> bool:
-        """Return False if the transaction is read-only, unless the row `is_needed`."""
+    async def write_row(self, xid: str, cluster: str, transport: Transport) -> None:
         await self._check_transaction()
-        if not is_needed and self.database.HAS_SETTINGS and await self.database.execute(IS_READ_ONLY, "on"):
-            return False
         self._call = Call(xid=xid, branch=self.branch, op="try")
         write = self._write_at_server if self.database.KINDS else self._write_in_sqlite
         try:
             identity = self.payload["identity"] = await write(self._choose_database(cluster), cluster, transport)
         except Exception as error:
-            if is_needed or read_error_code(error) not in READ_ONLY:
-                raise
-            return False
+            if read_error_code(error) in READ_ONLY_CODES:
+                add_note(error, READ_ONLY)
+            raise
         if self._announced is not None:
             key, announced = self._announced
             self.is_announced_wrongly = identity != announced["identity"]
@@ -258,7 +254,6 @@ class Caller:
                 self.steps._locations.record_identity(key, "")
             else:
                 self.payload = announced
-        return True
 
     async def query_row(self) -> bool:
         """As the cluster would, once the local transaction has ended."""

@@ -103,8 +103,8 @@ class TrialCaller(TrialPart, DecidedTransaction):
     async def _open(self) -> None:
         """No cluster would send its query."""
 
-    async def _begin_for_rollback(self) -> None:
-        """There is no cluster to tell."""
+    def _needs_rollback(self) -> bool:
+        return False  # there is no cluster to tell
 
     async def _check_step_database(self, name: str | None) -> None:
         if self._caller.is_in_test and self._caller.has_database(name):

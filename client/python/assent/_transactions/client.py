@@ -31,6 +31,7 @@ from .decided import run_decided, simulation
 from .global_block import run_global
 from .handles import AsyncTransaction, Transaction
 from .offline import AsyncOffline, BlockingOffline
+from .parent import count_nested
 from .root import PREFIX
 from .transaction import BaseTransaction, Mode
 
@@ -147,6 +148,7 @@ class BaseClient:
         xid = xid if xid is not None else draw_xid()  # here, so that OutcomeUnknown can name it
         if signer := self._find_signer(list_urls(fields.get("steps", ()))):
             fields.setdefault("signing_key", signer(xid))
+        await count_nested(fields.get("parent"))
         try:
             submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
             return await await_end(self._transport, parse_state(submitted), deadline)
@@ -243,6 +245,7 @@ class AsyncClient(BaseClient):
         if signer := self._find_signer(list_urls(named)):
             fields["xid"] = fields.get("xid") or draw_xid()
             fields.setdefault("signing_key", signer(fields["xid"]))
+        await count_nested(fields.get("parent"))
         local = await open_local(connection)
         try:
             begun = await begin_new(

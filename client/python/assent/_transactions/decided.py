@@ -3,10 +3,12 @@
     local begin --- work --- flush --- insert the row --- (delegate) --- local commit --- conclude
                       '--- the first step begins it, here or in another service, and stores the query for that row
 
+A caller without steps or nested transactions writes no row.  It only claims the requests that have left nothing.
 The caller delegates only if a step may lack the query.  The row precedes that, so the query waits for its lock.  If the
 local transaction began before the block, the block ends before the commit, and a hook of that transaction concludes.
 """
 
+import asyncio
 import contextlib
 import contextvars
 import math
@@ -15,7 +17,7 @@ import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
-from .._base.blocking import is_blocking, is_in_event_loop, shield
+from .._base.blocking import finish_in_background, is_blocking, is_in_event_loop, shield
 from .._base.integrations import find_integration
 from .._base.json import name_fields
 from .._base.scope import Block, Scope, current, enter_scope
@@ -24,11 +26,12 @@ from .._databases.database import DISCONNECTIONS, ENDED, Database, read_error_co
 from .._databases.savepoints import check_losses
 from .._databases.sql_text import COMMIT, COMMITTING
 from .._errors import Error, OutcomeUnknown, log, wrap_hook_errors
+from .._protocol.conclusions import PATH as CONCLUSION
 from .._protocol.requests import COMMITTED, REPORT_SECONDS, begin_new, post_undecided
 from .._protocol.state import ROLLBACKS, State, limit_wait_ms, parse_state
-from .._protocol.transport import Transport
+from .._protocol.transport import URGENT_SECONDS, Transport
 from .deferred import DeferredTransaction
-from .global_block import check_context, check_outcome
+from .global_block import check_context
 from .handles import AsyncTransaction, Transaction
 from .root import LABELS, PREFIX, TIMEOUT_MS, TIMEOUT_MS_MAX, Invitation, Root, draw_id
 from .transaction import Role
@@ -45,7 +48,7 @@ IN_TEST = (
 )
 COMMITTED_EARLY = "a statement inside the block has committed the earlier work of its local transaction"
 NOT_COMMITTED = "the local transaction has not committed"
-READ_ONLY = "a called service has run a step, but the read-only transaction of decided_by cannot record its commit"
+UNVOUCHED = "its local transaction has committed, but the cluster cannot vouch for its steps, as after a restore"
 
 # In check_steps(): the transaction of its action, and the class that then stands for the cluster.
 simulation: contextvars.ContextVar[tuple[Any, type[DecidedTransaction]] | None] = contextvars.ContextVar(
@@ -65,6 +68,7 @@ class DecidedTransaction(DeferredTransaction):
     _is_claimed = True  # it has no parent
     _has_row = False
     _has_committed_early = False
+    _first_due: float | None = None  # stands for the deadline until the transaction has begun
 
     def __init__(self, transport: Transport, fields: Mapping[str, Any], caller: Caller, wait: float) -> None:
         role = Role(is_joined=False, outer=None)
@@ -86,7 +90,8 @@ class DecidedTransaction(DeferredTransaction):
             self.root.query = self._caller.announce_query(self._transport.get_identity())
 
     def _get_due(self) -> float:
-        return self._deadline or time.monotonic() + self._get_limit_ms() / 1000
+        self._first_due = self._first_due or time.monotonic() + self._get_limit_ms() / 1000
+        return self._deadline or self._first_due
 
     def _get_limit_ms(self) -> int:
         return self._get_remaining_ms() or self._timeout_ms or TIMEOUT_MS
@@ -151,46 +156,29 @@ class DecidedTransaction(DeferredTransaction):
         if self._incomplete or self._caller.database.has_failed():
             raise Error("CONFLICT", "a registration failed inside the block" if self._incomplete else ENDED)
         check_losses(self._scope)
-        if not self._is_begun and not self.root.has_counted_request:
-            return
-        if self._deadline is not None and time.monotonic() > self._deadline:
+        if self.root.has_work and self._deadline is not None and time.monotonic() > self._deadline:
             raise Error("TXN_DECIDED", f"the timeout of {self.xid} has passed")
         await self._claim_requests()
-        self._has_row = await self._caller.write_row(
-            self.xid, await self._fetch_cluster(), self._transport, self._is_begun
-        )
-        if not self._has_row:
-            await self._check_absence()
-        elif self.root.has_unconfirmed or self.root.query is None or self._caller.is_announced_wrongly:
+        if not self.root.has_work:
+            return
+        await self._caller.write_row(self.xid, await self._fetch_cluster(), self._transport)
+        self._has_row = True
+        if self.root.has_unconfirmed or self.root.query is None or self._caller.is_announced_wrongly:
             await self._delegate()
-        if self._is_begun:
-            self.state = State(self.xid, "PREPARING")
-
-    async def _check_absence(self) -> None:
-        """A read-only caller has no row that could decide."""
-        await self._fetch_begin(has_step=False)
-        if self._is_begun:
-            self._fail(READ_ONLY)
-        self._check_failures()
+        self.state = State(self.xid, "PREPARING")
 
     async def _delegate(self) -> None:
         """It replaces an announced query."""
         query = self._caller.describe_query()
         fields = {"xid": self.xid, "incarnation": self._incarnation or None, "branch": query.branch}
         fields |= {"query_url": query.url, "signing_key": query.signing_key}
-        try:
-            delegated = await post_undecided(
-                self._transport, "transaction/delegate", None, self._get_due(), payload=query.payload, **fields
-            )
-        except Error as error:
-            if error.code != "TXN_NOT_FOUND" or self._is_begun:
-                raise
-        else:
-            self._note_begin(delegated.get("incarnation", ""))
-            self._has_confirms |= delegated.get("hasConfirms", True)
-            if delegated["status"] != "PREPARING":  # as the response to a repetition
-                raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}")
-            await self._claim_requests()  # which fails if a copy of a failed request may have begun the transaction
+        delegated = await post_undecided(
+            self._transport, "transaction/delegate", None, self._get_due(), payload=query.payload, **fields
+        )
+        self._note_begin(delegated.get("incarnation", ""))
+        self._has_confirms |= delegated.get("hasConfirms", True)
+        if delegated["status"] != "PREPARING":  # as the response to a repetition
+            raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}")
         self._caller.steps._maintenance.note_delegation(self._transport)
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
@@ -199,18 +187,27 @@ class DecidedTransaction(DeferredTransaction):
             with shield():
                 await self._caller.rollback()
         finally:
-            await self._begin_for_rollback()
             await super()._roll_back(cause, wait)
         if not self._is_begun:
             self.state = State(self.xid, "ROLLED_BACK")
         if unknown is not None and isinstance(cause, Exception):
             raise unknown from cause
 
-    async def _begin_for_rollback(self) -> None:
+    def _needs_rollback(self) -> bool:
         """A step that may still arrive must find the transaction ended, and a doubt needs one that it can flag."""
-        if self._is_on_demand and not self._is_begun and (self.root.may_have_work() or self._get_doubt()):
+        return self._is_begun or (self._is_on_demand and (self.root.may_have_work() or bool(self._get_doubt())))
+
+    async def _undo(self, cause: BaseException, wait: float) -> None:
+        work = super()._undo(cause, wait)
+        await (finish_in_background(work) if isinstance(cause, asyncio.CancelledError) else work)
+
+    async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
+        if not doubt and self._transport.is_failing() and self._get_due() < time.monotonic() + URGENT_SECONDS:
+            return False  # the caller has no time left, and the cluster's own timeout has the same effect
+        if not self._is_begun:
             with shield():
                 await self._claim_request(self._draw_step_branch(), REPORT_SECONDS)
+        return self._is_begun and await super()._request_rollback(doubt, reason, wait)
 
     def _describe_rollback(self) -> dict[str, Any]:
         """Use them only if the row can no longer commit."""
@@ -225,30 +222,31 @@ class DecidedTransaction(DeferredTransaction):
         fields: dict[str, Any] = {"xid": self.xid, "branch": self._caller.branch, "committed": is_committed}
         fields |= {"waitMs": wait_ms} if (wait_ms := is_waiting and limit_wait_ms(wait)) else {}
         try:
-            with shield():
-                found = await self._transport.request(
-                    "POST", "transaction/conclude", fields, None, REPORT_SECONDS, math.inf
-                )
-                self.state, self._has_nested = parse_state(found), found.get("nestedCount") != 0
-                return True
+            found = await self._transport.request("POST", CONCLUSION, fields, None, REPORT_SECONDS, math.inf)
         except (Error, OutcomeUnknown) as error:
+            if is_committed and getattr(error, "code", "") in ("TXN_NOT_FOUND", "TXN_DECIDED"):
+                self.state = State(self.xid, "COMMITTED", outcome="UNVERIFIED")
+                return True
             log.debug("the conclusion of %r is left to the cluster's query: %s", self.xid, error)
-        return False
+            return False
+        self.state, self._has_nested = parse_state(found), found.get("nestedCount") != 0
+        return True
 
     async def _report_commit(self) -> None:
-        """Call it only with proof that the row has committed."""
+        """Call it only with proof that the row has committed, or if it needs none."""
         deadline, is_concluded = time.monotonic() + self._wait, not self._is_begun
+        self.state = State(self.xid, "COMMITTED")
         # An application that chooses the xid may repeat the block, which must then find it committed.
-        is_awaited = self._is_begun and (self._has_confirms or not self.xid.startswith(PREFIX))
+        is_awaited = self._has_row and (self._has_confirms or not self.xid.startswith(PREFIX))
         try:
             is_concluded |= is_awaited and await self._post_conclusion(True, self._wait)
         finally:
             if not is_concluded:
                 self._transport.queue_conclusion(self.xid, self._caller.branch)
-        if is_awaited and is_concluded:
+        if is_awaited and is_concluded and self.state.status in COMMITTED and not self.state.outcome:
             await self._await_commit(deadline)
-        else:
-            self.state = State(self.xid, "COMMITTED")
+        if self.state.status in (*ROLLBACKS, "STOPPED"):  # which must not pass for the end of the local transaction
+            self.state = State(self.xid, "COMMITTED", outcome=self.state.outcome or "HEURISTIC")
 
     async def _follow_end(self) -> None:
         """The local transaction has ended, and only the row tells how: a commit may silently roll back."""
@@ -258,18 +256,17 @@ class DecidedTransaction(DeferredTransaction):
         if is_committed:
             await self._report_commit()
             if self._caller.is_enclosed and self.state.outcome:  # its block has ended
-                log.warning("transaction %r has the outcome %s", self.xid, self.state.outcome)
+                log.error("transaction %r has the outcome %s: %s", self.xid, self.state.outcome, UNVOUCHED)
             return
         if is_committed is None:
             await self._post_conclusion(False, self._wait)
             return
-        self.state = State(self.xid, "ROLLING_BACK" if self._is_begun else "ROLLED_BACK")
-        if self._is_begun:
-            await self._request_rollback("", NOT_COMMITTED, 0 if self._may_block_query() else self._wait)
+        self.state = State(self.xid, "ROLLING_BACK")
+        await self._request_rollback("", NOT_COMMITTED, 0 if self._may_block_query() else self._wait)
 
     async def _commit(self, wait: float) -> None:
         caller, database = self._caller, self._caller.database
-        ends_later, was_open = caller.is_enclosed and self._is_begun, not database.is_closed()
+        ends_later, was_open = caller.is_enclosed and self._has_row, not database.is_closed()
         if ends_later:
             caller.call_at_end(self._follow_end)
         try:
@@ -278,6 +275,8 @@ class DecidedTransaction(DeferredTransaction):
             is_lost = was_open and (database.is_closed() or read_error_code(error) in DISCONNECTIONS)
             with shield():
                 await caller.rollback()
+            if self._is_begun and not self._has_row:  # it has only claims
+                self._transport.queue_conclusion(self.xid, caller.branch)
             if caller.is_enclosed:
                 raise
             if not isinstance(error, Exception):
@@ -294,8 +293,14 @@ class DecidedTransaction(DeferredTransaction):
                 raise OutcomeUnknown("the local commit has failed, and the query decides", self.xid) from error
             log.warning("transaction %r has committed, although its commit raised %s", self.xid, type(error).__name__)
         else:
-            if not ends_later:
-                await self._report_commit()
+            try:
+                if not ends_later:
+                    await self._report_commit()
+            except asyncio.CancelledError as cancellation:
+                self._note_interruption(cancellation)
+                with shield(), wrap_hook_errors():
+                    await caller.run_hooks()
+                raise
         with wrap_hook_errors():
             await caller.run_hooks()
 
@@ -350,4 +355,5 @@ async def run_decided(
         tx._check_settings()
         async with run_caller(tx):
             yield tx
-    check_outcome(tx)
+    if tx.state.outcome:
+        raise OutcomeUnknown(f"{UNVOUCHED} ({tx.state.outcome})", tx.xid)

@@ -2,11 +2,13 @@
 
 Whatever the request does first registers a branch that is named after its xid, so the cluster refuses a repetition.
 If the caller's commit decides, a further request registers nothing here, and its own id is derived from that xid.
+That request carries this one's claim instead, so the first step in a chain of services excludes all other copies.
 """
 
 import contextlib
 import hashlib
 import itertools
+import secrets
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator, Mapping
@@ -15,13 +17,17 @@ from typing import Any, Self
 from .._base.blocking import sleep
 from .._base.call import Call
 from .._errors import Error
-from .._protocol.requests import begin_new, report
-from .._protocol.transport import Transport, quote
+from .._protocol.requests import begin_new
+from .._protocol.transport import Transport
 from .root import PREFIX, TIMEOUT_MS, Invitation, Root
 from .transaction import BaseTransaction, Role
 lazy from .._steps.execution import Execution
 
 BEGUN_TWICE = "the transaction has begun twice: all services must use one cluster and namespace"
+COPY = (
+    "a copy of a request, which an HTTP client or a proxy has repeated, has done work that its response does not show"
+)
+NEEDS_CLUSTER = "a request to a listed service needs the cluster, unless assent.outside() declares that it runs no step"
 
 
 class DeferredTransaction(BaseTransaction):
@@ -30,6 +36,7 @@ class DeferredTransaction(BaseTransaction):
     _fields: dict[str, Any]  # of its begin
     _lock: threading.Lock
     _request_numbers: Iterator[int]
+    _claims = ""  # those of the calling services, and its own
     _is_begun = False
     _is_claimed = False
 
@@ -43,6 +50,7 @@ class DeferredTransaction(BaseTransaction):
         parent, incarnation = own["parent"], own.pop("incarnation")
         tx.root = Root(parent, incarnation, own.pop("labels"), bool(incarnation) or not parent.startswith(PREFIX))
         tx.root.query = own.pop("query")
+        tx._claims = ",".join(filter(None, [own.pop("claims"), f"{tx.xid}.{secrets.token_hex(8)}"]))
         return tx
 
     def format_begun(self) -> str:
@@ -89,13 +97,16 @@ class DeferredTransaction(BaseTransaction):
         if is_step and query is not None and not root.has_stored_query:
             fields |= {"caller_branch": query.branch, "query_url": query.url}
             fields |= {"query_signing_key": query.signing_key, "query_payload": query.payload}
+        if not self._is_claimed:
+            fields["claims"] = self._claims
         root.has_tried, is_confirmed = True, False
         try:
             owner = await super()._post_registration(timeout, **fields)
             is_confirmed = query is not None and owner.get("callerBranch") == query.branch
         finally:
             root.has_stored_query |= is_confirmed
-            root.has_unconfirmed |= is_step and not is_confirmed
+            if is_step:
+                self._count_work(is_confirmed)
         if owner["xid"] == root.xid:  # within XA it may be an outer transaction
             self._note_begin(owner.get("incarnation", ""))
         return owner
@@ -128,7 +139,7 @@ class DeferredTransaction(BaseTransaction):
         return await super()._register_step(execution)
 
     async def _ensure_begun(self) -> None:
-        self.root.has_unconfirmed = True  # only a step carries the query
+        self._count_work(is_confirmed=False)  # only a step carries the query
         if self._is_begun:
             return
         async with self._claim():
@@ -152,64 +163,56 @@ class DeferredTransaction(BaseTransaction):
 
     def _invite_to_root(self, xid: str) -> Invitation:
         self.root.open_requests.add(xid)
-        return Invitation(xid, self.root.xid, self.root.incarnation, self._get_limit_ms(), self.root.query)
+        claims = "" if self._is_claimed else self._claims
+        return Invitation(xid, self.root.xid, self.root.incarnation, self._get_limit_ms(), self.root.query, claims)
 
     def _list_labels(self) -> Mapping[str, str]:
         return {} if self.root.is_begun else self.root.labels
 
-    def _count_request(self, is_confirmed: bool) -> None:
-        self.root.has_counted_request = True
+    def _has_xid(self, xid: object) -> bool:
+        return xid in (self.xid, self.root.xid)
+
+    def _count_work(self, is_confirmed: bool) -> None:
+        self.root.has_work = True
         self.root.has_unconfirmed |= not is_confirmed
 
-    async def _follow_request(self, xid: str, begun: str | None, has_step: bool) -> None:
-        root = self.root
-        if xid not in root.open_requests:
-            return
-        if begun is None:
-            await self._fetch_begin(has_step)
-        elif begun != "false":
+    async def _follow_request(self, xid: str, begun: str) -> None:
+        if xid in self.root.open_requests and begun != "false":
             self._note_begin("" if begun == "true" else begun)
-        root.open_requests.discard(xid)
+        self.root.open_requests.discard(xid)
 
-    async def _fetch_begin(self, has_step: bool) -> None:
-        """The vote of a service does not say whether it has registered anything."""
-        if self.root.is_begun:
-            self.root.has_tried = True
-            return
-        try:
-            path = f"transaction/status/{quote(self.root.xid)}"
-            found = await self._transport.adapt().request("GET", path, {}, due=self._get_due())
-        except Error as error:
-            if error.code != "TXN_NOT_FOUND" or has_step:
-                self.root.has_tried = True
-                self._fail(f"{error}; all services must use one cluster and namespace" if has_step else str(error))
-        else:
-            self._note_begin(found.get("incarnation", ""))
-
-    async def _dismiss_request(self, xid: str) -> bool:
+    async def _dismiss_request(self, xid: str, may_write: bool) -> bool:
         if xid not in self.root.open_requests:
-            return await super()._dismiss_request(xid)
-        self.root.unclaimed.append(xid)
+            return await super()._dismiss_request(xid, may_write)
+        self.root.unclaimed[xid] = may_write
         self.root.open_requests.discard(xid)
         return True
 
     async def _claim_requests(self) -> None:
-        """A copy of a request that has left nothing may still run a step, which must not commit."""
-        while self.root.unclaimed and self.root.is_begun:
-            await self._post_registration(**self._name_root(), branch=self.root.unclaimed.pop())
+        """A copy of a request that has left nothing may have run a step, or may still do so."""
+        root = self.root
+        for xid in list(root.unclaimed) if root.is_begun or any(root.unclaimed.values()) else ():
+            try:
+                await self._post_registration(**self._name_root(), branch=xid)
+            except Error as error:
+                if error.code == "BRANCH_EXISTS" or error.retryable:
+                    error.message += f"; {NEEDS_CLUSTER if error.retryable else COPY}"
+                raise
+            del root.unclaimed[xid]
 
     async def _vote(self) -> None:
         await super()._vote()
-        await self._claim_requests()
+        if self.root.has_tried:  # or the caller claims this request, which bars the further ones too
+            await self._claim_requests()
 
     async def _commit(self, wait: float) -> None:
         if self._is_begun:
             await super()._commit(wait)
 
+    def _needs_rollback(self) -> bool:
+        return self._is_begun
+
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
-        if self._is_begun:
+        if self._needs_rollback():
             await super()._roll_back(cause, wait)
         await self._release()
-        if self._steps and self._scope.failure and not self._is_begun:  # in case the caller gets another response
-            fields = {"xid": self.root.xid, "reason": "a step has failed", **self._describe_rollback()}
-            await report(self._transport, "transaction/rollback", **fields)

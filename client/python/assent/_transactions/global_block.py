@@ -11,6 +11,7 @@ from .._databases.database import NO_COMMIT
 from .._databases.hook_threads import start_hooks
 from .._errors import Error, OutcomeUnknown, log
 from .._protocol.transport import Transport
+from .parent import count_nested
 from .transaction import BaseTransaction, Role
 
 UNSEEN = (
@@ -72,6 +73,8 @@ async def run_global[T: BaseTransaction](
         outer._expect_child(child, "a transaction() within the request has failed or is still open")
         await outer._ensure_begun()
         fields["parent"] = outer.xid
+    elif not is_joined:
+        await count_nested(fields.get("parent"))
     if not (is_nested := bool(fields.get("parent"))):
         check_inner_block("an inner transaction() without parent=")
         check_enclosing_transactions()

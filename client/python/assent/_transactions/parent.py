@@ -8,12 +8,10 @@ from typing import Any
 
 from .._base.blocking import is_blocking, is_in_event_loop
 from .._base.call import Call
-from .._base.scope import Block
+from .._base.scope import Block, current
 from .._databases.database import Database
 from .._errors import Error, OutcomeUnknown, log
-from .._protocol.requests import (
-    post_undecided,
-)
+from .._protocol.requests import post_undecided
 from .._protocol.state import (
     ROLLBACKS,
     State,
@@ -198,13 +196,16 @@ class Parent:
         """That of the query which its requests announce."""
         return ""
 
-    def _count_request(self, is_confirmed: bool) -> None:
-        """A request, or a copy of it, may have registered a step.  `is_confirmed`: with the caller's query."""
+    def _count_work(self, is_confirmed: bool) -> None:
+        """Its commit must cover a step or a nested transaction.  `is_confirmed`: the cluster has the caller's query."""
 
-    async def _follow_request(self, xid: str, begun: str | None, has_step: bool) -> None:
+    def _has_xid(self, xid: object) -> bool:
+        return xid == self.xid
+
+    async def _follow_request(self, xid: str, begun: str) -> None:
         """The request with this xid has not failed.  `begun` is the header Assent-Begun of its response."""
 
-    async def _dismiss_request(self, xid: str) -> bool:
+    async def _dismiss_request(self, xid: str, may_write: bool) -> bool:
         """The request with this xid has registered nothing.  Return whether no copy of it can count either."""
         return await self._claim_request(xid)
 
@@ -219,7 +220,7 @@ class Parent:
     async def _bar_child(self, xid: str) -> bool:
         """Prove that the request with this xid has left neither a step nor a vote, so that it can be repeated."""
         if is_barred := await self._claim_request(xid) and await self._end_child(xid):
-            await self._follow_request(xid, "true", has_step=False)
+            await self._follow_request(xid, "true")
         return is_barred
 
     async def _end_child(self, xid: str) -> bool:
@@ -238,3 +239,14 @@ class Parent:
         """The further fields of that request."""
         failed = self._failed_step
         return {} if failed is None else {"failed_branch": failed.branch, "failure": failed.message or None}
+
+
+async def count_nested(parent: object) -> None:
+    """Call it before a transaction is begun with this `parent`, which may be that of an enclosing block."""
+    scope = current.get() if parent else None
+    while scope is not None and (block := scope.block) is not None:
+        if (tx := block.tx) is not None and tx._is_open and tx._has_xid(parent):
+            await tx._ensure_begun()
+            tx._has_children = True
+            return
+        scope = block.outer

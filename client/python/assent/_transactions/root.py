@@ -30,6 +30,7 @@ class Invitation(NamedTuple):
     incarnation: str  # of the parent
     timeout_ms: int
     query: Query | None = None
+    claims: str = ""  # the requests that lead to it, which its first registration takes for these copies of them
 
 
 class Query(NamedTuple):
@@ -58,11 +59,11 @@ class Root:
         self.is_begun = is_begun  # as far as is known here
         self.has_tried = False  # this service, or one that it has called, has tried to register something
         self.open_requests: set[str] = set()  # the ids of those whose responses have not told what they have done
-        self.unclaimed: list[str] = []  # those of the failed requests that have registered nothing
+        self.unclaimed: dict[str, bool] = {}  # the ids of those that have left nothing, and whether they may write
+        self.has_work = False  # a step or a nested transaction, here or in a called service
         self.query: Query | None = None  # if the caller announces it
         self.has_stored_query = False  # by the response to a step of this service
         self.has_unconfirmed = False  # work that may lack the query, so the caller must delegate
-        self.has_counted_request = False  # of which a copy may have registered a step, whatever its response says
 
     def may_have_work(self) -> bool:
         """Of this service, or of those that it has called."""

@@ -39,7 +39,10 @@ class DjangoAlias(StepDatabase):
     def store_locale(self) -> dict[str, Any]:
         members = super().store_locale()
         with contextlib.suppress(TypeError, LookupError):  # TIME_ZONE is None, or unknown
-            members[LOCAL_TIME] = values.dump(datetime.datetime.now(timezone.get_current_timezone()))
+            now = datetime.datetime.now(timezone.get_current_timezone())
+            zone = now.tzinfo if values.name_zone(now) else datetime.timezone(now.utcoffset() or datetime.timedelta())
+            # A fixed time, because the cluster compares the context of a repeated start with that of the first.
+            members[LOCAL_TIME] = values.dump(datetime.datetime(2000, 1, 1, tzinfo=zone))
         if (language := translation.get_language()) != settings.LANGUAGE_CODE:
             members[LANGUAGE] = language
         return members
