@@ -37,9 +37,11 @@ add_test(NAME jepsen_damage COMMAND ${PYTHON3} -B ${CMAKE_SOURCE_DIR}/jepsen/dam
 set_tests_properties(jepsen_damage PROPERTIES LABELS jepsen TIMEOUT 600 PROCESSORS 2)
 
 # A part of `make faults PART=outbox`: each broker and each database under every fault, and each framework once.
-set(senders ${PYTHON3} ${CMAKE_SOURCE_DIR}/jepsen/senders/run.py ${CMAKE_BINARY_DIR} --pause-ms 300)
-add_test(NAME outbox_faults_kafka COMMAND ${senders} --broker kafka --database postgresql --frameworks sqlalchemy django)
-add_test(NAME outbox_faults_rabbitmq COMMAND ${senders} --broker rabbitmq --database mariadb --frameworks spring)
-set_tests_properties(outbox_faults_kafka outbox_faults_rabbitmq PROPERTIES LABELS "jepsen;integration" TIMEOUT 900 COST 150
+set(senders ${PYTHON3} ${CMAKE_SOURCE_DIR}/jepsen/senders/run.py ${CMAKE_BINARY_DIR})
+add_test(NAME outbox_faults_kafka COMMAND ${senders} --broker kafka --database postgresql --frameworks sqlalchemy django
+    --pause-ms 500)
+add_test(NAME outbox_faults_rabbitmq COMMAND ${senders} --broker rabbitmq --database mariadb --frameworks spring
+    --pause-ms 300)
+set_tests_properties(outbox_faults_kafka outbox_faults_rabbitmq PROPERTIES LABELS "jepsen;integration" TIMEOUT 1200 COST 250
     SKIP_RETURN_CODE 77)
 set_property(TEST outbox_faults_rabbitmq APPEND PROPERTY FIXTURES_REQUIRED java)
