@@ -19,7 +19,7 @@ NOT_STORED = ("statemachine/store/", "common/codec/commands/", "common/image.", 
               *(f"statemachine/transactions/operator/{name}." for name in ("action_query", "cause", "preview")))
 LITERAL = r'"(?:\\.|[^"\\\n])*"'
 COMMENT = r"/\*.*?\*/|//[^\n]*"
-TOKEN = re.compile(rf"""{COMMENT}|'(?:\\.|[^'\\])+'|\#\s*include[^\n]*|\bstatic_assert\(.*?\);
+TOKEN = re.compile(rf"""{COMMENT}|(?<!\w)'(?:\\.|[^'\\])+'|\#\s*include[^\n]*|\bstatic_assert\(.*?\);
                         |(?P<string>{LITERAL}(?:(?:\s|\\\n|/\*(?:[^*]|\*(?!/))*\*/)*{LITERAL})*)""", re.S | re.X)
 
 LOST = f"""
