@@ -136,7 +136,10 @@ add_library(assent_statemachine STATIC
     transactions/operator/wait_filter.c
     transactions/operator/waits.c
     transactions/process/advance.c
+    transactions/process/attempts.c
+    transactions/process/calls.c
     transactions/process/dates.c
+    transactions/process/exits.c
     transactions/process/kind.c
     transactions/process/move.c
     transactions/process/proceed.c

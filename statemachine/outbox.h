@@ -75,6 +75,10 @@ bool sm_outbox_may_have_run(struct sm *sm, const struct sm_outbox *outbox, const
  * that wait applies then, because a commit in one phase is unknown to the cluster.
  *
  * `last` saves walking a tree for each of its rows.  Zero it whenever the state may have changed. */
+/* In a row's `parent_branch`, before the step's branch: the row may leave once its parent, the call of a
+ * process, has committed.  A compensation's row has its own prefix before this one. */
+#define SM_CALL_PREFIX "!call:"
+
 enum sm_outbox_parent { SM_PARENT_OPEN, SM_PARENT_COMMITTED, SM_PARENT_ROLLED_BACK, SM_PARENT_LOST };
 struct sm_outbox_tree {
     uint64_t hash;

@@ -189,7 +189,7 @@ static int check_json(const struct check *c, const struct field *f, const struct
         return ASSENT_OK;
     if (text)
         return text_is_utf8(v) ? ASSENT_OK : fail(c, ASSENT_INVALID, f, "is not valid UTF-8 or holds a NUL");
-    if (c->from != SOURCE_OWN && !text_is_json(v))
+    if (c->from != SOURCE_OWN && !((f->flags & FIELD_OPAQUE) != 0 ? text_is_deep_json(v) : text_is_json(v)))
         return fail(c, ASSENT_INVALID, f, "is not valid JSON");
     return ASSENT_OK;
 }

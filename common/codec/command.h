@@ -58,7 +58,8 @@ enum {
     FIELD_WANTED = 128, /* not REQUIRED, since old entries lack it; refused without: descriptions say so */
     FIELD_SECRET = 256, /* doors may seal it (node/seal/): nothing here looks into it */
     FIELD_BASE64 = 512,    /* TEXT: bytes in base64 with padding (RFC 4648), unless it is sealed */
-    FIELD_SINGLE = 1024    /* OBJECTS: JSON has its one member in the place of the list */
+    FIELD_SINGLE = 1024,   /* OBJECTS: JSON has its one member in the place of the list */
+    FIELD_OPAQUE = 2048    /* JSON: only its syntax and its size are checked */
 };
 /* What a sealed text begins with. */
 #define SEALED_MARK "assent-sealed:1:"

@@ -105,7 +105,7 @@ static bool is_own_error(struct assent_bytes error)
         "the response is not one complete JSON", "the response is too large to ",
         "the work counts as unfinished ", "this node ", "simulated: ", "the broker did not respond ",
         "RabbitMQ closed the channel", "RabbitMQ rejected the message", "no acknowledgement within ",
-        "acknowledged as failed", "waitFor: ",
+        "acknowledged as failed", "waitFor: ", "the undo of the ",
         /* why there is an outcome */
         "an operator has ", "the evidence did not confirm ", "the outcome is that of ",
         "the caller's local ", "the caller's database ", "a branch has written to ",

@@ -144,6 +144,7 @@ enum {
     LEVEL_DEVELOPMENT_AGES = 31,     /* a development node has the usual retention, and takes any xid */
     LEVEL_PATIENT_QUERIES = 31,      /* a caller's query counts at any age, and its URL can be corrected */
     LEVEL_NO_DELAY_PLUGIN = 31,      /* a message to RabbitMQ cannot have a delay in x-delay */
+    LEVEL_FORWARD_PROCESSES = 31,    /* a process goes back only for a decision; calls of one step */
     LEVEL_NEWEST = 31
 };
 /* clang-format on */

@@ -219,10 +219,10 @@ static bool scan_key(struct scan *s)
     return take(s, ':');
 }
 
-bool text_is_json(struct assent_bytes v)
+/* `close` gets what ends each open container. */
+static bool scan_json(struct assent_bytes v, char *close, uint32_t depth_max)
 {
     struct scan s = {v.base, v.base + v.size};
-    char close[ASSENT_NESTING_MAX]; /* what ends each open container */
     uint32_t depth = 0;
     if (v.size == 0)
         return false;
@@ -233,7 +233,7 @@ bool text_is_json(struct assent_bytes v)
             if (!scan_scalar(&s))
                 return false;
         } else {
-            if (depth == ASSENT_NESTING_MAX)
+            if (depth == depth_max)
                 return false;
             skip_space(&s);
             if (!take(&s, ends)) {
@@ -250,4 +250,16 @@ bool text_is_json(struct assent_bytes v)
         if (!take(&s, ',') || (close[depth - 1] == '}' && !scan_key(&s)))
             return false;
     }
+}
+
+bool text_is_json(struct assent_bytes v)
+{
+    char close[ASSENT_NESTING_MAX];
+    return scan_json(v, close, sizeof close);
+}
+
+bool text_is_deep_json(struct assent_bytes v)
+{
+    char close[32 * 1024];
+    return scan_json(v, close, sizeof close);
 }

@@ -30,5 +30,7 @@ size_t text_clean(char *out, size_t size, struct assent_bytes v);
 /* One JSON value (RFC 8259) with white space around it allowed, at most
  * ASSENT_NESTING_MAX deep. */
 bool text_is_json(struct assent_bytes v);
+/* The same, as deep as a text of 64 KiB can be. */
+bool text_is_deep_json(struct assent_bytes v);
 
 #endif /* STATEMACHINE_TEXT_H */

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/command.h"
 #include "common/utf8.h"
 
 /* ---- a bounded buffer ---- */
@@ -270,7 +271,7 @@ void json_value(struct text *t, const struct codec_node *n)
 
 /* ---- raw pieces ---- */
 
-bool json_compact(struct text *out, struct assent_bytes raw)
+static bool compact(struct text *out, struct assent_bytes raw, uint32_t depth_max)
 {
     struct json_cursor c = {(const char *)raw.base, (const char *)raw.base + raw.size};
     uint32_t depth = 0;
@@ -283,7 +284,7 @@ bool json_compact(struct text *out, struct assent_bytes raw)
             text_put(out, start, (size_t)(c.at - start));
             start = ++c.at;
         } else {
-            if ((ch == '{' || ch == '[') && ++depth > ASSENT_NESTING_MAX)
+            if ((ch == '{' || ch == '[') && ++depth > depth_max)
                 return false;
             depth -= ch == '}' || ch == ']';
             c.at++;
@@ -291,6 +292,31 @@ bool json_compact(struct text *out, struct assent_bytes raw)
     }
     text_put(out, start, (size_t)(c.at - start));
     return true;
+}
+
+bool json_compact(struct text *out, struct assent_bytes raw)
+{
+    return compact(out, raw, ASSENT_NESTING_MAX);
+}
+
+void json_put_unmarked(struct text *out, struct assent_bytes raw)
+{
+    struct text value;
+    text_init(&value, out->max);
+    (void)compact(&value, raw, UINT32_MAX);
+    /* The mark can stand only inside a string, where an escaped hyphen means the same. */
+    for (size_t at = 0; at < value.size;) {
+        const char *from = value.base + at;
+        const char *mark = memmem(from, value.size - at, SEALED_MARK, sizeof(SEALED_MARK) - 1);
+        const size_t plain =
+            mark != NULL ? (size_t)(mark - from) + strcspn(SEALED_MARK, "-") : value.size - at;
+        text_put(out, from, plain);
+        if (mark != NULL)
+            text_cstr(out, "\\u002d");
+        at += plain + 1;
+    }
+    out->overflow |= value.overflow;
+    text_close(&value);
 }
 
 bool json_valid(struct assent_bytes raw)

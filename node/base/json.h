@@ -62,6 +62,8 @@ bool json_is_too_complex(struct assent_bytes raw);
 /* Copy without white space between tokens; numbers and strings stay byte for byte.  False:
  * nested deeper than ASSENT_NESTING_MAX. */
 bool json_compact(struct text *out, struct assent_bytes raw);
+/* The same at any depth, and spelled so that no string contains SEALED_MARK. */
+void json_put_unmarked(struct text *out, struct assent_bytes raw);
 
 /* Is this one JSON value, complete and within the nesting limit? */
 bool json_valid(struct assent_bytes raw);

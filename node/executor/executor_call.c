@@ -206,6 +206,8 @@ static enum sm_outcome classify_native(const struct call *c, int status, bool *u
     const bool must_succeed = c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL;
     const bool queries_call = c->op == SM_OP_QUERY && c->keeps_result; /* its result is the application's */
     struct assent_bytes result;
+    if (c->op == SM_OP_CALLBACK && c->is_step && status == 429) /* the instance has no connection for a run */
+        return SM_OUTCOME_ONGOING;
     const enum call_outcome word = must_succeed || queries_call ? CALL_SUCCESS : find_word(c->http);
     const enum call_outcome outcome =
         call_outcome_classify(c->delivers_message && status == 202 ? 200 : status, word, must_succeed);
@@ -338,10 +340,12 @@ static void call_keep_result(struct call *c)
     struct text value;
     assert(c->result == NULL);
     struct assent_bytes of_call;
-    text_init(&value, RESULT_BYTES_MAX);
-    if (c->op == SM_OP_QUERY && call_find_process_result(caller_answer(c->http), &of_call)) {
+    const bool is_of_call =
+        c->op == SM_OP_QUERY && call_find_process_result(caller_answer(c->http), &of_call);
+    text_init(&value, is_of_call ? 2 * RESULT_BYTES_MAX : RESULT_BYTES_MAX); /* escapes may lengthen it */
+    if (is_of_call) {
         c->result_kind = SM_RESULT_JSON;
-        text_put(&value, (const char *)of_call.base, of_call.size);
+        json_put_unmarked(&value, of_call);
     } else {
         c->result_kind = call_read_result(c->http, c->grpc, c->jsonrpc, &value);
     }

@@ -322,7 +322,7 @@ size_t seal_field(const struct seal *seal, struct assent_bytes stored_xid, struc
 /* As the state machine shows the payload that it stored. */
 static enum codec_kind kind_of(struct assent_bytes text)
 {
-    return text_is_json(text) ? CODEC_JSON : text_is_utf8(text) ? CODEC_TEXT : CODEC_BIN;
+    return text_is_deep_json(text) ? CODEC_JSON : text_is_utf8(text) ? CODEC_TEXT : CODEC_BIN;
 }
 
 /* Not 0: it is sealed with this key and does not open; a placeholder has replaced it. */

@@ -148,6 +148,8 @@ struct txn_process {
     bool is_call;     /* its parent is a process */
     bool has_voted;   /* of a call: its caller's row has committed */
     bool is_pinned;   /* of a call: it has voted with locks or nested transactions, which cannot move */
+    bool is_one_step; /* of a call: the row of its first step decides, and there is no query */
+    bool has_passed_cancel; /* of a call: its rollback has gone on without a failing cancel */
 };
 
 /* The head, decoded.  The texts point into `raw`. */

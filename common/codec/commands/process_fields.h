@@ -5,11 +5,13 @@
 #include "common/codec/commands/process.h"
 
 /* Apply checks the size of a value, because encryption changes it. */
-#define VALUE(n) JSON(n, FIELD_SECRET)
+#define VALUE(n) JSON(n, FIELD_SECRET | FIELD_OPAQUE)
 /* An application's message, of which apply stores the beginning. */
 #define MESSAGE(n, f) TEXT(n, f, ASSENT_PAYLOAD_BYTES_MAX)
 #define OBJECT(n, t)  OBJECTS(n, FIELD_SINGLE, 1, t)
 #define SIGNING_KEY   TEXT("signingKey", REQ | FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX)
+#define HARMLESS      BOOL("harmless", SINCE(LEVEL_FORWARD_PROCESSES))
+#define ATTEMPT       UINT("attempt", SINCE(LEVEL_FORWARD_PROCESSES), UINT32_MAX)
 /* A process may wait longer than a transaction, and until the end of the year 9999. */
 #define WAIT_MS_MAX  (100 * TIME_MS_MAX)
 #define UNTIL_MS_MAX UINT64_C(253402300799999)
@@ -17,6 +19,7 @@
 static const struct field declared_signal_fields[] = {
     [PROCESS_DECLARED_NAME] = NAME("name", REQ),
     [PROCESS_DECLARED_HAS_UNDO] = BOOL("hasUndo", 0),
+    [PROCESS_DECLARED_HARMLESS] = HARMLESS,
     END,
 };
 static const struct field process_start_fields[] = {
@@ -51,6 +54,7 @@ static const struct field process_signal_fields[] = {
     [PROCESS_SIGNAL_HAS_UNDO] = BOOL("hasUndo", 0),
     WHO_AND_WHY(PROCESS_SIGNAL_BY),
     [PROCESS_SIGNAL_OF_ROW] = NAME("ofRow", FIELD_INTERNAL),
+    [PROCESS_SIGNAL_HARMLESS] = HARMLESS,
     END,
 };
 static const struct field process_cancel_fields[] = {
@@ -65,6 +69,7 @@ static const struct field committed_call_fields[] = {
     [PROCESS_COMMITTED_XID] = XID("xid", REQ),
     [PROCESS_COMMITTED_BRANCH] = NAME("branch", REQ),
     [PROCESS_COMMITTED_RESULT] = VALUE("result"),
+    [PROCESS_COMMITTED_ATTEMPT] = ATTEMPT,
     END,
 };
 static const struct field new_call_fields[] = {
@@ -86,6 +91,22 @@ static const struct field failed_call_fields[] = {
     [PROCESS_FAILED_FAILED_BRANCH] = NAME("failedBranch", 0),
     [PROCESS_FAILED_FAILURE] = MESSAGE("failure", 0),
     [PROCESS_FAILED_OUTCOME] = WORD("outcome", 0, "HEURISTIC UNVERIFIED"),
+    [PROCESS_FAILED_ATTEMPT] = ATTEMPT,
+    [PROCESS_FAILED_STOP] = BOOL("stop", SINCE(LEVEL_FORWARD_PROCESSES)),
+    END,
+};
+static const struct field step_call_fields[] = {
+    [PROCESS_STEP_BRANCH] = NAME("branch", REQ),
+    [PROCESS_STEP_NAME] = NAME("name", REQ),
+    [PROCESS_STEP_STEP] = NAME("step", REQ),
+    [PROCESS_STEP_CONFIRM_URL] = TEXT("confirmUrl", 0, ASSENT_URL_BYTES_MAX),
+    [PROCESS_STEP_CANCEL_URL] = TEXT("cancelUrl", REQ, ASSENT_URL_BYTES_MAX),
+    [PROCESS_STEP_SIGNING_KEY] = SIGNING_KEY,
+    [PROCESS_STEP_PAYLOAD] = BODY("payload", 0),
+    [PROCESS_STEP_KEEP_RESULT] = BOOL("keepResult", 0),
+    [PROCESS_STEP_CALLBACK_TIMEOUT_MS] = UINT("callbackTimeoutMs", 0, UINT32_MAX),
+    [PROCESS_STEP_TIMEOUT_MS] = UINT("timeoutMs", 0, TXN_TIMEOUT_MS_MAX),
+    [PROCESS_STEP_RETRY_MS] = UINT("retryMs", 0, WAIT_MS_MAX),
     END,
 };
 static const struct field wait_fields[] = {
@@ -93,6 +114,7 @@ static const struct field wait_fields[] = {
     [PROCESS_WAIT_HAS_UNDO] = BOOL("hasUndo", 0),
     [PROCESS_WAIT_TIMEOUT_MS] = UINT("timeoutMs", 0, WAIT_MS_MAX),
     [PROCESS_WAIT_UNTIL_MS] = UINT("untilMs", 0, UNTIL_MS_MAX),
+    [PROCESS_WAIT_HARMLESS] = HARMLESS,
     END,
 };
 static const struct field end_fields[] = {
@@ -111,8 +133,21 @@ static const struct field process_advance_fields[] = {
     [PROCESS_ADVANCE_WAIT] = OBJECT("wait", wait_fields),
     [PROCESS_ADVANCE_END] = OBJECT("end", end_fields),
     [PROCESS_ADVANCE_STOP] = OBJECT("stop", stop_fields),
+    [PROCESS_ADVANCE_STEP] =
+        OBJECTS("step", FIELD_SINGLE | SINCE(LEVEL_FORWARD_PROCESSES), 1, step_call_fields),
     END,
 };
+
+#define EXIT_FIELDS                                                                                          \
+    {[PROCESS_EXIT_XID] = XID("xid", REQ),                                                                   \
+     [PROCESS_EXIT_POSITION] = UINT("position", REQ, UINT32_MAX),                                            \
+     [PROCESS_EXIT_BY] = NAME("by", REQ),                                                                    \
+     [PROCESS_EXIT_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),                                            \
+     END}
+static const struct field process_fail_call_fields[] = EXIT_FIELDS;
+static const struct field process_discard_signal_fields[] = EXIT_FIELDS;
+static const struct field process_finish_fields[] = EXIT_FIELDS;
+
 static const struct field query_process_fields[] = {
     [QUERY_PROCESS_XID] = XID("xid", REQ),
     [QUERY_PROCESS_WAIT_MS] = UINT("waitMs", 0, TIME_MS_MAX),

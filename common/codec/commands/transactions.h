@@ -46,6 +46,9 @@
     X(COMMAND_PROCESS_SIGNAL, 106, process_signal, FOR(CLIENT), 0, EFFECT_DECIDES) \
     X(COMMAND_PROCESS_CANCEL, 107, process_cancel, FOR(CLIENT), 0, EFFECT_DECIDES) \
     X(COMMAND_PROCESS_ADVANCE, 108, process_advance, FOR(CLIENT), 0, EFFECT_DECIDES) \
+    X(COMMAND_PROCESS_FAIL_CALL, 101, process_fail_call, FOR(OPERATOR), 31, EFFECT_FREES) \
+    X(COMMAND_PROCESS_DISCARD_SIGNAL, 102, process_discard_signal, FOR(OPERATOR), 31, EFFECT_FREES) \
+    X(COMMAND_PROCESS_FINISH, 103, process_finish, FOR(OPERATOR), 31, EFFECT_FREES) \
     /* what an operator does to one transaction */ \
     X(COMMAND_TXN_ACT, 65, txn_act, FOR(OPERATOR), 0, EFFECT_FREES) \
     /* and to a page of those a filter finds */ \

@@ -171,12 +171,22 @@ static int parse_outline(struct arguments *a, struct assent_bytes body)
     return status;
 }
 
+static bool has_opaque_field(const struct field *fields)
+{
+    for (const struct field *f = fields; f->name != NULL; f++)
+        if ((f->flags & FIELD_OPAQUE) != 0 || (f->kind == FIELD_OBJECTS && has_opaque_field(f->fields)))
+            return true;
+    return false;
+}
+
 static int read_body(struct arguments *a, struct assent_bytes body)
 {
     if (body.size == 0)
         return ASSENT_OK;
     const bool outlines = a->verbatim || json_is_too_complex(body);
-    const int parsed = outlines ? parse_outline(a, body) : parse_body(a, body);
+    int parsed = outlines ? parse_outline(a, body) : parse_body(a, body);
+    if (parsed == ASSENT_MALFORMED && !outlines && has_opaque_field(a->fields))
+        parsed = parse_outline(a, body); /* the parser refuses some JSON, such as half a surrogate pair */
     if (parsed != ASSENT_OK)
         return parsed;
     json_t *document = a->document;
@@ -357,15 +367,18 @@ static const char *format_path(const struct path *path, char out[PATH_BYTES])
 
 #define PATH_TEXT(path) format_path(path, (char[PATH_BYTES]){0})
 
-static int write_json(struct arguments *a, struct codec_writer *w, const struct path *path,
-                      struct assent_bytes raw)
+static int write_json(struct arguments *a, struct codec_writer *w, const struct field *f,
+                      const struct path *path, struct assent_bytes raw)
 {
+    const bool is_opaque = (f->flags & FIELD_OPAQUE) != 0;
     if (a->verbatim) {
         codec_json(w, raw);
         return ASSENT_OK;
     }
     text_reset(&a->compact);
-    if (!json_compact(&a->compact, raw) || a->compact.overflow) {
+    if (is_opaque)
+        json_put_unmarked(&a->compact, raw);
+    if ((!is_opaque && !json_compact(&a->compact, raw)) || a->compact.overflow) {
         WHY(a, "field '%s': nested too deep or too large", PATH_TEXT(path));
         return ASSENT_INVALID;
     }
@@ -505,7 +518,7 @@ static int write_value(struct arguments *a, struct codec_writer *w, const struct
 {
     uint64_t number;
     if (f->kind == FIELD_JSON)
-        return write_json(a, w, path, raw);
+        return write_json(a, w, f, path, raw);
     if (json_is_null(v)) {
         codec_nil(w);
         return ASSENT_OK;

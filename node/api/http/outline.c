@@ -8,6 +8,7 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/base/json.h"
 
 struct outline {
@@ -58,7 +59,12 @@ static int check_payload(const struct outline *o, const struct field *f, struct 
 
 static int blank_payload(const struct outline *o, const struct field *f, struct assent_bytes raw)
 {
-    const int status = o->checks_payloads ? check_payload(o, f, raw) : ASSENT_OK;
+    const bool is_opaque = (f->flags & FIELD_OPAQUE) != 0;
+    if (is_opaque && !text_is_deep_json(raw)) {
+        snprintf(o->why, o->why_size, "field '%s' is not JSON", f->name);
+        return ASSENT_MALFORMED;
+    }
+    const int status = o->checks_payloads && !is_opaque ? check_payload(o, f, raw) : ASSENT_OK;
     if (status != ASSENT_OK)
         return status;
     char *at = o->text + ((const char *)raw.base - o->text);
@@ -102,7 +108,8 @@ static int walk_object(const struct outline *o, const struct field *fields, stru
     int status = ASSENT_OK;
     while (status == ASSENT_OK && json_next(&c, true, &key, &value) && value.size > 0) {
         const struct field *f = find_field(fields, key);
-        if (f != NULL && f->kind == FIELD_JSON && (value.base[0] == '{' || value.base[0] == '['))
+        if (f != NULL && f->kind == FIELD_JSON &&
+            ((f->flags & FIELD_OPAQUE) != 0 || value.base[0] == '{' || value.base[0] == '['))
             status = blank_payload(o, f, value);
         else if (f != NULL && f->kind == FIELD_OBJECTS && value.base[0] == '[')
             status = walk_list(o, f, value);

@@ -98,7 +98,7 @@ SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, 
 SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
 SHAPE(step_registered, "StepRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
-      UINT("branchCount"), MAYBE(TEXT, "incarnation"), MAYBE(TEXT, "callerBranch"));
+      UINT("branchCount"), MAYBE(TEXT, "incarnation"), MAYBE(TEXT, "callerBranch"), MAYBE(BOOL, "inCall"));
 SHAPE(member_error, "BatchMemberError", TEXT("code"), TEXT("message"), BOOL("retryable"));
 SHAPE(member_response, "BatchMemberResponse", UINT("status"), BOOL("success"), MAYBE(MEMBERS, "data"),
       MAYBE(INT, "timestamp"), {"error", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &member_error});
@@ -460,18 +460,21 @@ SHAPE(process_entry, "JournalEntry", WORD("kind", ENTRY_KINDS), TEXT("name"),
       WORD("outcome", "result failure signal timeout"), UINT("atMs"), MAYBE(TEXT, "xid"),
       MAYBE(JSON, "value"), MAYBE(BOOL, "valueOmitted"), MAYBE(TEXT, "message"), MAYBE(BOOL, "refused"));
 SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "value"),
-      MAYBE(BOOL, "valueOmitted"), UINT("atMs"), WORD("state", "UNUSED USED UNDOING UNDONE FLAGGED"),
+      MAYBE(BOOL, "valueOmitted"), UINT("atMs"),
+      WORD("state", "UNUSED USED UNDOING UNDONE FLAGGED DISCARDED"),
       MAYBE(UINT, "position"), MAYBE(UINT, "undoneMs"));
 SHAPE(process, "Process", TEXT("xid"), MAYBE(TEXT, "incarnation"), TEXT("name"), UINT("version"),
-      JSON("input"), JSON("context"), UINT("startedMs"), WORD("status", WORDS_STATUS), UINT("failures"),
+      JSON("input"), JSON("context"), UINT("startedMs"), TEXT("startId"), UINT("round"),
+      WORD("status", WORDS_STATUS), UINT("failures"),
       {"outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME}, MAYBE(JSON, "result"), MAYBE(TEXT, "reason"),
       MAYBE(BOOL, "failed"), MAYBE(TEXT, "error"), MAYBE(UINT, "undoneMs"),
       {"current", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_position}, LIST("journal", process_entry),
       LIST("signals", process_signal));
 SHAPE(signalled, "Signalled", TEXT("xid"), WORD("status", WORDS_STATUS),
-      WORD("fate", "STORED REPEATED UNDONE FLAGGED"));
+      WORD("fate", "STORED REPEATED UNDONE FLAGGED DISCARDED"));
 SHAPE(process_advanced, "ProcessAdvanced", TEXT("xid"), WORD("status", WORDS_STATUS), UINT("position"),
-      MAYBE(TEXT, "incarnation"), {"entry", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_entry});
+      MAYBE(TEXT, "incarnation"), {"entry", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_entry},
+      MAYBE(TEXT, "callXid"), MAYBE(UINT, "attempt"), MAYBE(BOOL, "inCall"), MAYBE(JSON, "payload"));
 
 /* clang-format on */
 

@@ -88,17 +88,8 @@ enum sm_result_kind answer_to_result(struct assent_bytes body, bool binary, stru
     struct text value;
     text_init(&value, out->max);
     const enum sm_result_kind kind = answer_put_value(body, binary, &value);
-    /* The mark can stand only inside a string, where an escaped hyphen means the same. */
-    for (size_t at = 0; at < value.size;) {
-        const char *from = value.base + at;
-        const char *mark = memmem(from, value.size - at, SEALED_MARK, sizeof(SEALED_MARK) - 1);
-        const size_t plain =
-            mark != NULL ? (size_t)(mark - from) + strcspn(SEALED_MARK, "-") : value.size - at;
-        text_put(out, from, plain);
-        if (mark != NULL)
-            text_cstr(out, "\\u002d");
-        at += plain + 1;
-    }
+    if (value.size > 0 && !value.overflow)
+        json_put_unmarked(out, (struct assent_bytes){(const uint8_t *)value.base, value.size});
     const bool fits = !value.overflow && !out->overflow;
     text_close(&value);
     if (!fits)

@@ -402,6 +402,8 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
         return rv;
     if (work->keep_result && f->request.keep_max == 0)
         f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
+    if (work->keep_result && work->op == SM_OP_QUERY) /* the result of a call is a member of the response */
+        f->request.keep_max = 2 * RESULT_BYTES_MAX;
     put_own(f, work);
     put_content(f, work);
     *why = f->why;

@@ -40,5 +40,5 @@ bool call_find_process_result(struct assent_bytes body, struct assent_bytes *val
         return false;
     if (value->size == 0)
         *value = bytes_of("null");
-    return value->size <= PROCESS_VALUE_BYTES_MAX && text_is_json(*value) && !seal_has_mark(*value);
+    return value->size <= PROCESS_VALUE_BYTES_MAX && text_is_deep_json(*value);
 }

@@ -74,7 +74,8 @@ const struct txn_views call_views = {
 
 static bool is_resting(const struct txn *t)
 {
-    return t->process.has_voted && !t->process.is_pinned && t->status == TXN_PREPARING;
+    return (t->process.has_voted && !t->process.is_pinned && t->status == TXN_PREPARING) ||
+           (delegate_is_idle(t) && t->children == 0);
 }
 
 const struct txn_storage call_storage = {

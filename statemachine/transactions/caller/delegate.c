@@ -171,6 +171,10 @@ void delegate_request_rollback(struct apply *a, struct assent_bytes xid, struct 
 {
     if (t->two_phase.concluded)
         return;
+    if (t->process.is_one_step) {
+        delegate_decide_rollback(a, xid, t, reason);
+        return;
+    }
     t->two_phase.wants_rollback = true;
     txn_because(a, t, reason);
     if (t->status == TXN_PREPARING) {
@@ -179,6 +183,18 @@ void delegate_request_rollback(struct apply *a, struct assent_bytes xid, struct 
     }
     enter_preparing(a, xid, t, a->now_us);
     txn_save(a, xid, t);
+}
+
+void delegate_end_attempt(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->deadline_us != 0)
+        timer_clear(a->txn, t->deadline_us, TIMER_TXN, xid);
+    t->deadline_us = 0;
+    t->timeout_ms = 0;
+    txn_unindex_incarnation(a->txn, xid, t);
+    t->incarnation = incarnation_make(a->names.draw, a->token);
+    txn_save(a, xid, t);
+    nest_moved(a, xid, t);
 }
 
 void delegate_decide_rollback(struct apply *a, struct assent_bytes xid, struct txn *t,

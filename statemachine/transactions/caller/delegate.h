@@ -20,7 +20,9 @@
  * rolled back.  The commit waits while the transaction is suspended.  After a restore it also waits for
  * undecided nested transactions, whose votes may have been lost.
  *
- * The call of a process only votes where another transaction would commit, and is then no longer open.
+ * The call of a process only votes where another transaction would commit, and is then no longer open.  A
+ * call of one step has no query: it rolls back at once, since its cancel bars the row or undoes its work.
+ * Its timeout only ends an attempt.
  *
  * An operator may decide without the row, which leaves the outcome UNVERIFIED.  A restore puts no such
  * transaction in doubt, since the row still decides, and a move waits for its end.  Pruning keeps the rows
@@ -42,6 +44,12 @@ static inline bool delegate_is_open(const struct txn *t)
 static inline bool delegate_is_querying(const struct txn *t)
 {
     return delegate_is_open(t) && txn_stands(t) == TXN_PREPARING && !t->two_phase.concluded;
+}
+
+/* Is it a call of one step between two attempts? */
+static inline bool delegate_is_idle(const struct txn *t)
+{
+    return t->process.is_one_step && t->status == TXN_ACTIVE && t->deadline_us == 0;
 }
 
 /* Does the caller's row of this branch decide it, or has it? */
@@ -67,6 +75,8 @@ void delegate_decide_rollback(struct apply *a, struct assent_bytes xid, struct t
                               struct assent_bytes reason);
 /* The row has committed, or an operator says so. */
 void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* A call of one step becomes idle, under an incarnation that no attempt knows.  Saves. */
+void delegate_end_attempt(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Take the report of the query.  Saves. */
 void delegate_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
 

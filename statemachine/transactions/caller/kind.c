@@ -56,6 +56,14 @@ static void roll_back(struct apply *a, struct assent_bytes xid, struct txn *t, s
         txn_decide_rollback(a, xid, t, reason);
 }
 
+static void time_out(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
+{
+    if (t->process.is_one_step)
+        delegate_end_attempt(a, xid, t);
+    else
+        txn_time_out(a, xid, t, reason);
+}
+
 const struct txn_decisions caller_decisions = {
     .find_decider = find_decider,
     .commit = commit,
@@ -63,7 +71,7 @@ const struct txn_decisions caller_decisions = {
     .take_rollback = take_rollback,
     .roll_back = roll_back,
     .force_rollback = delegate_decide_rollback,
-    .time_out = txn_time_out,
+    .time_out = time_out,
     .end_first_phase = kind_end_no_phase,
     .carry_out = phase_two_carry_out,
     .turn = kind_turn_never,

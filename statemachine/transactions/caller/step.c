@@ -29,6 +29,19 @@ int step_check_url(struct apply *a, const char *field, struct assent_bytes url)
     return branch_url_check(a, field, url);
 }
 
+int step_check_plan(struct apply *a, const struct branch_plan *plan)
+{
+    if (plan->step.size == 0 && plan->url[SM_OP_CONFIRM].size + plan->url[SM_OP_CANCEL].size > 0)
+        return refuse(a, ASSENT_INVALID, "step: a step with a URL needs a name");
+    if (plan->step.size > 0 && plan->url[SM_OP_CANCEL].size == 0)
+        return refuse(a, ASSENT_INVALID, "cancelUrl: a step needs one");
+    if (plan->step.size > 0 && plan->signing_key.size < STEP_KEY_BYTES_MIN)
+        return refuse(a, ASSENT_INVALID, "signingKey: a step needs one of at least %d bytes",
+                      STEP_KEY_BYTES_MIN);
+    const int rv = step_check_url(a, "confirmUrl", plan->url[SM_OP_CONFIRM]);
+    return rv == ASSENT_OK ? step_check_url(a, "cancelUrl", plan->url[SM_OP_CANCEL]) : rv;
+}
+
 static int parse_plan(struct apply *a, struct branch_plan *plan)
 {
     const struct command *c = a->command;
@@ -46,15 +59,7 @@ static int parse_plan(struct apply *a, struct branch_plan *plan)
         .url[SM_OP_CONFIRM] = arg_bytes(c, TXN_STEP_CONFIRM_URL),
         .url[SM_OP_CANCEL] = arg_bytes(c, TXN_STEP_CANCEL_URL),
     };
-    if (plan->step.size == 0 && plan->url[SM_OP_CONFIRM].size + plan->url[SM_OP_CANCEL].size > 0)
-        return refuse(a, ASSENT_INVALID, "step: a step with a URL needs a name");
-    if (plan->step.size > 0 && plan->url[SM_OP_CANCEL].size == 0)
-        return refuse(a, ASSENT_INVALID, "cancelUrl: a step needs one");
-    if (plan->step.size > 0 && plan->signing_key.size < STEP_KEY_BYTES_MIN)
-        return refuse(a, ASSENT_INVALID, "signingKey: a step needs one of at least %d bytes",
-                      STEP_KEY_BYTES_MIN);
-    const int rv = step_check_url(a, "confirmUrl", plan->url[SM_OP_CONFIRM]);
-    return rv == ASSENT_OK ? step_check_url(a, "cancelUrl", plan->url[SM_OP_CANCEL]) : rv;
+    return step_check_plan(a, plan);
 }
 
 /* `t` is the transaction that the command names, and becomes the owner. */
@@ -151,12 +156,15 @@ int txn_step(struct apply *a)
         owner.orders_confirms = shares_service(a, xid, &owner, &plan);
     branch_add(a, xid, &owner, &plan);
     txn_save(a, xid, &owner);
-    codec_map(a->out, 4 + txn_incarnation_pairs(&owner) + owner.two_phase.delegated);
+    const bool is_in_call = owner.process.is_call && a->level >= LEVEL_FORWARD_PROCESSES;
+    codec_map(a->out, 4 + txn_incarnation_pairs(&owner) + owner.two_phase.delegated + is_in_call);
     codec_pair_text(a->out, "xid", scoped_name(xid, NULL));
     codec_pair_text(a->out, "branch", plan.name);
     codec_pair_cstr(a->out, "status", txn_status_name(owner.status));
     codec_pair_uint(a->out, "branchCount", owner.branches);
     txn_show_incarnation(a->out, &owner);
+    if (is_in_call)
+        codec_pair_bool(a->out, "inCall", true);
     if (owner.two_phase.delegated)
         codec_pair_text(a->out, "callerBranch",
                         query.name.size > 0 ? query.name : txn_callback_load(a->txn, xid).name);

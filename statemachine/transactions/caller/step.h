@@ -15,10 +15,12 @@
 #ifndef STATEMACHINE_STEP_H
 #define STATEMACHINE_STEP_H
 
-#include "statemachine/transactions/txn.h"
+#include "statemachine/transactions/branch.h"
 
 bool step_can_own(const struct txn *t);
 /* ASSENT_OK for an empty URL too. */
 int step_check_url(struct apply *a, const char *field, struct assent_bytes url);
+/* Its name, its URLs and its signing key. */
+int step_check_plan(struct apply *a, const struct branch_plan *plan);
 
 #endif /* STATEMACHINE_STEP_H */

@@ -283,6 +283,9 @@ enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t leve
     struct txn t;
     if (xid.size == 0 || !txn_load(store, xid, &t))
         return SM_PARENT_LOST;
+    if (level >= LEVEL_FORWARD_PROCESSES && txn_find_decider(&t) == DECIDER_CALLER_VOTED &&
+        bytes_contain(branch, SM_CALL_PREFIX))
+        return SM_PARENT_COMMITTED;
     if (txn_get_traits(&t)->delivers || (t.status == TXN_COMMITTED && nest_final(store, &t)) ||
         (txn_get_traits(&t)->runs_steps &&
          (txn_stands(&t) == TXN_RUNNING || level >= LEVEL_ASYNCHRONOUS_SENDS) &&

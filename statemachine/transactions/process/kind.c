@@ -90,8 +90,8 @@ static bool load_callback(const struct work_load *load, struct sm_work *out)
     if (load->body->buffer == nullptr)
         codec_writer_init(load->body);
     codec_writer_reset(load->body);
-    if (load->bytes_max > 0 &&
-        !process_write_callback(load->store, out->xid, load->bytes_max, load->body, load->name))
+    if (load->bytes_max > 0 && !process_write_callback(load->store, out->xid, load->bytes_max, load->body,
+                                                       load->name, &out->incarnation))
         small.bytes_max = 0;
     const bool is_loaded = txn_load_whole_call(&small, out);
     out->timeout_ms = out->op == SM_OP_CALLBACK ? RUN_TIMEOUT_MS : 0;

@@ -27,7 +27,7 @@ void process_check_head(const struct txn *t)
     row_require(t->style == SM_STYLE_NATIVE && t->order == TXN_PARALLEL && !txn_is_waiting(t));
     row_require(!t->execute && !t->two_phase.concluded && !t->two_phase.releases &&
                 !t->two_phase.releases_at && !t->message.outbox && !t->message.delayed);
-    row_require((is_process || t->token != 0) && t->retry.base_ms <= RETRY_MS_MAX &&
+    row_require((t->status == TXN_ACTIVE || t->token != 0) && t->retry.base_ms <= RETRY_MS_MAX &&
                 t->retry.cap_ms <= RETRY_MS_MAX && t->two_phase.finish_ms == 0);
 }
 

@@ -1,9 +1,9 @@
 /* Open processes move with their namespace, since a move cannot wait for months.  Private to statemachine/.
  *
- * An ACTIVE process and the calls that have voted are *resting* (resting.h).  A move copies them like
- * finished transactions, and waits only for the others.  A closed namespace begins no call, so the open ones
- * drain.  Runs and timers do not travel: a process stands still wherever its namespace is not served, and
- * plans them again when it is. */
+ * An ACTIVE process, and its calls that have voted or are idle, are *resting* (resting.h).  A move copies
+ * them like finished ones, and waits only for the others.  A closed namespace begins no call, so the open
+ * ones drain.  Runs and timers do not travel: a process stands still wherever its namespace is not served,
+ * and plans them again when it is. */
 #ifndef STATEMACHINE_PROCESS_MOVE_H
 #define STATEMACHINE_PROCESS_MOVE_H
 

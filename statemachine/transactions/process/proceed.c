@@ -1,18 +1,19 @@
 /* Moves a process as far as it can go without its service, and plans the next run or undo.
  *
  * Every event only changes the state and calls process_proceed(), which may be repeated at any time. */
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/shared/timer.h"
-#include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/process/rows.h"
 #include "statemachine/transactions/whole.h"
 
 /* Positions and signals that one command passes after the decision.  A timer continues with the rest. */
 static constexpr uint32_t STEPS_PER_COMMAND = 32;
-static const struct retry_policy call_retry = {.base_ms = 1000, .cap_ms = 600'000, .factor = 200};
+/* After a run for which the instance had no connection. */
+static constexpr int64_t BUSY_PAUSE_US = 1'000'000;
 
 /* ---- runs and undos ---- */
 
@@ -25,16 +26,30 @@ void process_plan_callback(struct apply *a, struct process *p, int64_t due_us)
     txn_whole_due(a, p->xid, t, txn_get_whole_op(t), due_us);
 }
 
-static void count_failure(struct apply *a, struct process *p, struct assent_bytes error)
+void process_count_failure(struct apply *a, struct process *p, struct assent_bytes error)
 {
     p->txn.failures += p->txn.failures < UINT32_MAX;
     p->txn.error = txn_cut_error(a, error);
 }
 
+void process_emit_failure(struct apply *a, const struct process *p)
+{
+    apply_event(a, &(struct sm_event){.kind = SM_EVENT_CALL,
+                                      .xid = p->xid,
+                                      .business_type = p->txn.business_type,
+                                      .mode = txn_mode_name(p->txn.mode),
+                                      .branch = bytes_of(SM_WHOLE),
+                                      .op = sm_op_name(SM_OP_CALLBACK),
+                                      .outcome = SM_OUTCOME_ERROR,
+                                      .attempts = p->txn.failures,
+                                      .failures = p->txn.failures,
+                                      .detail = p->txn.error});
+}
+
 void process_back_off(struct apply *a, struct process *p, struct assent_bytes error)
 {
     const int64_t wait_us = branch_back_off_us(&p->txn, NULL, 0, p->txn.failures);
-    count_failure(a, p, error);
+    process_count_failure(a, p, error);
     process_plan_callback(a, p, a->now_us + wait_us);
 }
 
@@ -66,8 +81,8 @@ static size_t measure_entry(const struct process *p, const struct process_entry 
 }
 
 /* A run that goes on keeps its name, so the executor makes no second one beside it. */
-static void append_entry(struct apply *a, struct process *p, struct process_entry *entry,
-                         enum process_mover mover)
+void process_append_entry(struct apply *a, struct process *p, struct process_entry *entry,
+                          enum process_mover mover)
 {
     struct process_state *s = &p->state;
     entry->at_ms = (uint64_t)a->wall_us / 1000;
@@ -75,7 +90,8 @@ static void append_entry(struct apply *a, struct process *p, struct process_entr
     process_put_entry(p, entry);
     s->length++;
     s->ready_us = a->now_us;
-    s->attempts = 0;
+    s->attempts = s->costly_attempts = s->round = 0;
+    s->has_step_call = s->must_stop = s->must_fail = false;
     s->phase = PROCESS_RUNNING;
     if (p->txn.status != TXN_ACTIVE)
         return;
@@ -88,54 +104,15 @@ static void append_entry(struct apply *a, struct process *p, struct process_entr
     txn_whole_due(a, p->xid, &p->txn, SM_OP_CALLBACK, a->now_us);
 }
 
-/* The attempt has ended, and its steps are compensated.  After a crash, the reason of its rollback is its
- * message. */
-static void take_failed_attempt(struct apply *a, struct process *p, struct process_entry *entry,
-                                const struct txn *call)
+void process_remove_entry(struct apply *a, struct process *p, const struct process_entry *last)
 {
     struct process_state *s = &p->state;
-    struct txn *t = &p->txn;
-    if (entry->data.size == 0)
-        entry->data = text_cut(call->reason, PROCESS_MESSAGE_BYTES_MAX);
-    if (entry->is_refused || call->status == TXN_STOPPED || a->now_us >= s->give_up_us) {
-        entry->outcome = ENTRY_FAILURE;
-        append_entry(a, p, entry, MOVED_BY_OTHER);
-        return;
-    }
-    s->phase = PROCESS_RUNNING;
-    if (t->status != TXN_ACTIVE)
-        return;
-    if (entry->data.size > 0)
-        memcpy(p->error, entry->data.base, entry->data.size);
-    count_failure(a, p, (struct assent_bytes){p->error, entry->data.size});
-    const int64_t pause_us = retry_wait_us(&call_retry, s->attempts - 1, 0);
-    process_plan_callback(a, p, MIN(a->now_us + pause_us, s->give_up_us));
-}
-
-static bool has_committed(const struct txn *call)
-{
-    return call->process.has_voted || txn_stands(call) == TXN_COMMITTING || call->status == TXN_COMMITTED;
-}
-
-/* A cancellation asks for the caller's row, which may still commit. */
-static void follow_open_call(struct apply *a, struct process *p, enum process_mover mover)
-{
-    struct process_entry entry;
-    struct txn call;
-    process_load_entry(p, p->state.length, &entry);
-    if (!txn_load(a->txn, key_bytes(&entry.call), &call)) /* a move has brought the process without it */
-        call = (struct txn){.status = TXN_STOPPED};
-    if (has_committed(&call)) {
-        p->state.awaited = 0;
-        entry.outcome = ENTRY_RESULT;
-        append_entry(a, p, &entry, mover);
-    } else if (txn_ended(call.status)) {
-        p->state.awaited = 0;
-        take_failed_attempt(a, p, &entry, &call);
-    } else if (p->txn.status == TXN_ROLLING_BACK && txn_stands(&call) == TXN_ACTIVE) {
-        call.asked = p->txn.asked;
-        txn_back(a, key_bytes(&entry.call), &call, bytes_of("its process rolled back"));
-    }
+    s->value_bytes -= (uint32_t)MIN(measure_entry(p, last), s->value_bytes);
+    s->length--;
+    s->discards++;
+    s->ready_us = a->now_us;
+    process_forget_failures(p);
+    process_plan_callback(a, p, 0);
 }
 
 static void end_wait(struct process *p)
@@ -160,7 +137,7 @@ static void follow_wait(struct apply *a, struct process *p, enum process_mover m
         return;
     }
     end_wait(p);
-    append_entry(a, p, &entry, mover);
+    process_append_entry(a, p, &entry, mover);
 }
 
 /* ---- after the decision ---- */
@@ -177,7 +154,7 @@ static void pass_signal(struct apply *a, struct process *p)
     const uint32_t ordinal = p->state.passed_signals++;
     process_load_signal(p, ordinal, &signal);
     if (signal.state == SIGNAL_UNDOING && p->txn.status == TXN_STOPPED)
-        process_flag_signal(a, p, ordinal);
+        process_drop_signal(a, p, ordinal);
     else if (signal.state == SIGNAL_UNUSED ? process_reject_signal(a, p, ordinal)
                                            : signal.state == SIGNAL_UNDOING)
         begin_undo(p, PROCESS_UNDO_SIGNAL, ordinal);
@@ -221,6 +198,18 @@ static void pass_position(struct apply *a, struct process *p)
     begin_undo(p, PROCESS_UNDO_SIGNAL, entry.signal);
 }
 
+static void await_lingering_call(struct apply *a, struct process *p)
+{
+    struct process_entry entry;
+    struct txn call;
+    process_load_entry(p, p->state.ended_positions, &entry);
+    if (entry.outcome == ENTRY_FAILURE && txn_load(a->txn, key_bytes(&entry.call), &call) &&
+        !txn_ended(call.status))
+        p->state.awaited = process_hash_xid(key_bytes(&entry.call));
+    else
+        p->state.ended_positions++;
+}
+
 /* False: nothing is left. */
 static bool take_step(struct apply *a, struct process *p)
 {
@@ -233,6 +222,8 @@ static bool take_step(struct apply *a, struct process *p)
         pass_position(a, p);
     else if (status == TXN_ROLLING_BACK && s->must_undo_start)
         begin_undo(p, PROCESS_UNDO_START, 0);
+    else if (status != TXN_STOPPED && s->has_lingering_calls && s->ended_positions < s->length)
+        await_lingering_call(a, p);
     else
         return false;
     return true;
@@ -245,7 +236,7 @@ static void carry_out_decision(struct apply *a, struct process *p)
     const bool is_stopped = p->txn.status == TXN_STOPPED;
     s->awaited = 0;
     if (is_stopped && s->undo == PROCESS_UNDO_SIGNAL)
-        process_flag_signal(a, p, s->undone_signal);
+        process_drop_signal(a, p, s->undone_signal);
     if (is_stopped)
         s->undo = PROCESS_UNDO_NONE;
     for (uint32_t steps = 0; s->undo == PROCESS_UNDO_NONE && s->awaited == 0; steps++) {
@@ -270,8 +261,8 @@ void process_proceed(struct apply *a, struct process *p, enum process_mover move
     const struct process_state *s = &p->state;
     const enum txn_status status = p->txn.status;
     const bool is_decided = status == TXN_COMMITTING || status == TXN_ROLLING_BACK || status == TXN_STOPPED;
-    if (s->phase == PROCESS_CALLING)
-        follow_open_call(a, p, mover);
+    if (s->phase == PROCESS_CALLING || s->has_step_call)
+        process_follow_open_call(a, p, mover);
     else if (s->phase == PROCESS_WAITING && status == TXN_ACTIVE)
         follow_wait(a, p, mover);
     else if (s->phase == PROCESS_WAITING && is_decided)
@@ -280,7 +271,7 @@ void process_proceed(struct apply *a, struct process *p, enum process_mover move
         return;
     if (is_decided)
         carry_out_decision(a, p);
-    else if (status == TXN_ACTIVE && p->txn.whole_due_us == 0)
+    else if (p->txn.status == TXN_ACTIVE && p->txn.whole_due_us == 0)
         process_plan_callback(a, p, a->now_us);
 }
 
@@ -297,35 +288,6 @@ void process_settle(struct apply *a, struct assent_bytes xid)
         return;
     process_proceed(a, &p, MOVED_BY_OTHER);
     process_save(a, &p);
-}
-
-void process_follow_call(struct apply *a, struct assent_bytes xid, const struct txn *call)
-{
-    struct process p;
-    const bool is_flagged = call->outcome != TXN_OUTCOME_NONE && call->outcome != TXN_OUTCOME_IN_DOUBT;
-    if (!(is_flagged || txn_ended(call->status) || has_committed(call)) ||
-        !process_load(a->txn, call->parent, &p) || p.txn.created_us > call->created_us)
-        return; /* in the last case, another process has taken the id */
-    if (is_flagged && call->outcome > p.txn.outcome)
-        txn_flag(a, p.xid, &p.txn, call->outcome,
-                 bytes_of("the process has a call with a heuristic or unverified outcome"));
-    if (p.state.awaited != process_hash_xid(xid))
-        return;
-    process_proceed(a, &p, MOVED_BY_OTHER);
-    process_save(a, &p);
-}
-
-void process_store_result(struct apply *a, struct assent_bytes xid, const struct txn *call,
-                          struct assent_bytes result)
-{
-    struct process p;
-    struct process_entry entry;
-    if (!process_load(a->txn, call->parent, &p) || p.state.phase != PROCESS_CALLING ||
-        p.state.awaited != process_hash_xid(xid))
-        return;
-    process_load_entry(&p, p.state.length, &entry);
-    entry.data = result;
-    process_put_entry(&p, &entry);
 }
 
 static void finish_undo(struct apply *a, struct process *p, enum signal_state state)
@@ -369,16 +331,35 @@ void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t)
     save_and_reload(a, &p, t);
 }
 
+/* The result is in `p`. */
+static struct assent_bytes name_failed_undo(struct process *p, struct assent_bytes error)
+{
+    struct process_signal signal = {};
+    const bool is_signal = p->state.undo == PROCESS_UNDO_SIGNAL;
+    if (is_signal)
+        process_load_signal(p, p->state.undone_signal, &signal);
+    error = text_cut(error, sizeof p->error - ASSENT_NAME_BYTES_MAX - 64);
+    const int size = snprintf((char *)p->error, sizeof p->error, "the undo of the %s%.*s: %.*s",
+                              is_signal ? "signal " : "start", (int)signal.name.size,
+                              (const char *)signal.name.bytes, (int)error.size, (const char *)error.base);
+    return (struct assent_bytes){p->error, (size_t)size};
+}
+
 /* The run is still due, so it has left the process able to move. */
 void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     struct process p;
     const bool exists = process_load(a->txn, xid, &p);
     assert(exists);
+    const bool has_new_rules = a->level >= LEVEL_FORWARD_PROCESSES;
     if (r->op == SM_OP_COMPENSATE && r->outcome == SM_OUTCOME_SUCCESS) {
         finish_undo(a, &p, SIGNAL_UNDONE);
     } else if (r->op == SM_OP_CALLBACK && p.state.has_progress) {
         process_plan_callback(a, &p, a->now_us);
+    } else if (r->op == SM_OP_CALLBACK && r->outcome == SM_OUTCOME_ONGOING && has_new_rules) {
+        process_plan_callback(a, &p, a->now_us + BUSY_PAUSE_US);
+    } else if (r->op == SM_OP_COMPENSATE && r->error.size > 0 && has_new_rules) {
+        process_back_off(a, &p, name_failed_undo(&p, r->error));
     } else {
         process_back_off(
             a, &p, r->error.size > 0 ? r->error : bytes_of("the process has not moved in its last run"));

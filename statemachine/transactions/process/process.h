@@ -4,7 +4,7 @@
  * ACTIVE, and the undo of a signal or of its start afterwards.
  *
  *   ACTIVE --the function returns-------------> COMMITTING ---> COMMITTED     a late signal that has an
- *      '-----it throws, or is cancelled-------> ROLLING_BACK -> ROLLED_BACK   undo reopens either end
+ *      '-----it gives up, or is cancelled-----> ROLLING_BACK -> ROLLED_BACK   undo reopens either end
  *
  * A *call* is a TCC transaction whose parent is the process, and whose caller's row decides its vote
  * (delegate.h).  It then stays PREPARING until the process reaches it.  The journal lists the calls, and the
@@ -13,7 +13,10 @@
  *
  *   rows.c      what is stored            start.c    start and cancel       signal.c   signals
  *   advance.c   the operations of a run   proceed.c  whatever is due next   dates.c    the wall clock
+ *   attempts.c  their calls               calls.c    what follows a call    exits.c    operators' exits
  *   view.c      the status, and the bodies of callbacks                     move.h     to another cluster
+ *
+ * Only a decision undoes a process.  After any other failure it stays ACTIVE, and runs again with back-off.
  *
  * A restore puts an ACTIVE process in doubt, since the lost cluster may have made further calls.  It still
  * stores signals.  A process never shrinks, because a late signal needs its rows, and its calls are kept
@@ -60,9 +63,10 @@ void process_show_current(struct apply *a, struct assent_bytes xid);
 /* ---- for the executor ---- */
 
 /* Write the body of the run or undo that is due, as an encoded value.  False: it may exceed `bytes_max`, and
- * nothing was written.  `branch` gets the header Assent-Branch of an undo. */
+ * nothing was written.  `branch` gets the header Assent-Branch of an undo, and `incarnation` a run's. */
 bool process_write_callback(struct store_txn *store, struct assent_bytes xid, size_t bytes_max,
-                            struct codec_writer *out, struct store_key *branch);
+                            struct codec_writer *out, struct store_key *branch,
+                            struct incarnation *incarnation);
 
 /* The wall clock has been set, or all nodes were down: plan the next date again. */
 void process_plan_dates(struct apply *a);

@@ -108,10 +108,38 @@ static void encode_state(struct row_writer *w, const struct process_state *s)
     row_put_u8(w, s->must_undo_start);
     row_put_u8(w, (uint8_t)s->undo);
     row_put_u32(w, s->undone_signal);
+    const bool flags[] = {s->repeats_without_limit, s->has_step_call,          s->must_stop, s->must_fail,
+                          s->has_lingering_calls,   s->is_finished_by_operator};
+    const uint32_t counts[] = {s->discards, s->round, s->costly_attempts, s->ended_positions,
+                               s->kept_signals};
+    if (memcmp(flags, (const bool[sizeof flags]){}, sizeof flags) == 0 &&
+        memcmp(counts, (const uint8_t[sizeof counts]){}, sizeof counts) == 0)
+        return;
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
+        row_put_u8(w, flags[i]);
+    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++)
+        row_put_u32(w, counts[i]);
+}
+
+static void decode_newer_state(struct assent_bytes row, struct process_state *s)
+{
+    s->repeats_without_limit = row_take_u8(&row) != 0;
+    s->has_step_call = row_take_u8(&row) != 0;
+    s->must_stop = row_take_u8(&row) != 0;
+    s->must_fail = row_take_u8(&row) != 0;
+    s->has_lingering_calls = row_take_u8(&row) != 0;
+    s->is_finished_by_operator = row_take_u8(&row) != 0;
+    s->discards = row_take_u32(&row);
+    s->round = row_take_u32(&row);
+    s->costly_attempts = row_take_u32(&row);
+    s->ended_positions = row_take_u32(&row);
+    s->kept_signals = row_take_u32(&row);
+    row_require(s->ended_positions <= s->length && (!s->has_step_call || s->attempts > 0));
 }
 
 static void decode_state(struct assent_bytes row, struct process_state *s)
 {
+    *s = (struct process_state){};
     take_format(&row);
     s->phase = (enum process_phase)take_enum(&row, PROCESS_WAITING);
     s->length = row_take_u32(&row);
@@ -129,6 +157,8 @@ static void decode_state(struct assent_bytes row, struct process_state *s)
     s->must_undo_start = row_take_u8(&row) != 0;
     s->undo = (enum process_undo)take_enum(&row, PROCESS_UNDO_START);
     s->undone_signal = row_take_u32(&row);
+    if (row.size > 0)
+        decode_newer_state(row, s);
     row_require(s->length <= PROCESS_POSITIONS_MAX && s->signals <= PROCESS_SIGNALS_MAX);
     row_require(s->passed_positions <= s->length && s->passed_signals <= s->signals);
     row_require(s->undo != PROCESS_UNDO_SIGNAL || s->undone_signal < s->signals);
@@ -192,6 +222,13 @@ void process_put_start(const struct process *p, const struct process_start *star
     finish_row(p, PROCESS_ROW_START, 0, &w);
 }
 
+struct process_start_id process_make_start_id(const struct process *p)
+{
+    struct process_start_id id;
+    (void)incarnation_write(id.text, p->txn.incarnation);
+    return id;
+}
+
 static void decode_entry(struct assent_bytes row, struct process_entry *entry)
 {
     take_format(&row);
@@ -227,7 +264,7 @@ void process_put_entry(const struct process *p, const struct process_entry *entr
 static void decode_signal(struct assent_bytes row, struct process_signal *signal)
 {
     take_format(&row);
-    signal->state = (enum signal_state)take_enum(&row, SIGNAL_FLAGGED);
+    signal->state = (enum signal_state)take_enum(&row, SIGNAL_DISCARDED);
     signal->has_undo = row_take_u8(&row) != 0;
     signal->position = row_take_u32(&row);
     signal->at_ms = row_take_u64(&row);
@@ -307,10 +344,24 @@ size_t process_measure_value(struct assent_bytes value)
     return is_sealed && value.size > seal_bytes_max ? (value.size - seal_bytes_max) / 4 * 3 : value.size;
 }
 
+/* What a node has added, so that no text in the value looks encrypted. */
+static size_t measure_escapes(struct assent_bytes value)
+{
+    const struct assent_bytes escaped = bytes_of("assent\\u002dsealed:1:");
+    size_t bytes = 0;
+    for (const uint8_t *at;
+         value.size > 0 && (at = memmem(value.base, value.size, escaped.base, escaped.size));) {
+        bytes += escaped.size - strlen(SEALED_MARK);
+        (void)row_take(&value, (size_t)(at - value.base) + escaped.size);
+    }
+    return bytes;
+}
+
 int process_check_value(struct apply *a, const char *field, struct assent_bytes value, size_t bytes_max,
                         int code)
 {
-    if (process_measure_value(value) > bytes_max)
+    const size_t escapes = a->level >= LEVEL_FORWARD_PROCESSES ? measure_escapes(value) : 0;
+    if (process_measure_value(value) - escapes > bytes_max)
         return refuse(a, code, "%s: it has more than %zu KiB of JSON", field, bytes_max / 1024);
     return ASSENT_OK;
 }

@@ -7,7 +7,7 @@
  *   START                  -> the version, the wall time of the start, the context
  *   ENTRY position         -> struct process_entry; the one after the journal is the open position
  *   SIGNAL ordinal         -> struct process_signal
- *   NAME name              -> whether signals of this name have an undo
+ *   NAME name              -> whether signals of this name have an undo, or are harmless
  *   UNUSED name 0 ordinal  -> nothing
  *   ID name 0 id           -> nothing */
 #ifndef STATEMACHINE_PROCESS_ROWS_H
@@ -30,7 +30,14 @@ enum process_phase { PROCESS_RUNNING, PROCESS_CALLING, PROCESS_WAITING };
 enum process_undo { PROCESS_UNDO_NONE, PROCESS_UNDO_SIGNAL, PROCESS_UNDO_START };
 enum entry_kind { ENTRY_CALL, ENTRY_WAIT, ENTRY_SLEEP };
 enum entry_outcome { ENTRY_OPEN, ENTRY_RESULT, ENTRY_FAILURE, ENTRY_SIGNAL, ENTRY_TIMEOUT };
-enum signal_state { SIGNAL_UNUSED, SIGNAL_USED, SIGNAL_UNDOING, SIGNAL_UNDONE, SIGNAL_FLAGGED };
+enum signal_state {
+    SIGNAL_UNUSED,
+    SIGNAL_USED,
+    SIGNAL_UNDOING,
+    SIGNAL_UNDONE,
+    SIGNAL_FLAGGED,
+    SIGNAL_DISCARDED
+};
 
 static constexpr size_t PROCESS_MESSAGE_BYTES_MAX = 1024;
 /* Begins the reason of a process whose function has thrown; common/codec/conceal.c knows it. */
@@ -45,8 +52,8 @@ struct process_state {
     int64_t ready_us;  /* when the run or the undo that is due first became possible */
     /* Of the call at the open position. */
     uint32_t attempts;
-    int64_t give_up_us;
-    /* Of the wait at the open position; 0: it has no limit.  A date is a wall time. */
+    int64_t give_up_us; /* 0: it has no limit */
+    /* Of the wait or the lingering call at the open position; 0: there is none.  A date is a wall time. */
     int64_t deadline_us;
     bool is_date;
     /* After the decision. */
@@ -54,6 +61,20 @@ struct process_state {
     bool must_undo_start;
     enum process_undo undo; /* that is due */
     uint32_t undone_signal;
+
+    /* The rest is stored only if some of it is set, which needs LEVEL_FORWARD_PROCESSES. */
+    bool repeats_without_limit; /* unless a call names one */
+    uint32_t discards;          /* of used signals, each of which has moved the position back */
+    /* Of the call at the open position: calls.c. */
+    bool has_step_call; /* it is a call of one step, whose transaction has not ended */
+    bool must_stop;     /* its last attempt has met a mistake in the code, so its limit does not count */
+    bool must_fail;     /* an operator has said so */
+    uint32_t round, costly_attempts;
+    /* The end waits for failed calls that still compensate a step; so many positions have none. */
+    bool has_lingering_calls;
+    uint32_t ended_positions;
+    bool is_finished_by_operator;
+    uint32_t kept_signals; /* that it had then; these are not undone */
 };
 
 /* A loaded process.  `xid` is borrowed from the caller, and must not point into the store. */
@@ -114,6 +135,12 @@ void process_put_signal(const struct process *p, uint32_t ordinal, const struct 
 struct assent_bytes process_make_key(struct store_key *k, const struct process *p, enum process_row kind,
                                      struct assent_bytes name);
 
+/* Identifies its start among all clusters and namespaces, and stays after a restore or a move. */
+struct process_start_id {
+    char text[INCARNATION_DIGITS + 1];
+};
+struct process_start_id process_make_start_id(const struct process *p);
+
 /* The size of a value before it was encrypted, or slightly less. */
 size_t process_measure_value(struct assent_bytes value);
 /* Refuse a value above `bytes_max` with `code`. */
@@ -133,6 +160,19 @@ static inline uint64_t process_hash_xid(struct assent_bytes xid)
     return store_hash(xid, 0) | 1;
 }
 
+static inline bool process_is_undecided(const struct process *p)
+{
+    return txn_stands(&p->txn) == TXN_ACTIVE && p->txn.status != TXN_STOPPED;
+}
+
+/* What a run must name.  It changes whenever the position moves back, which fences the earlier runs. */
+static inline struct incarnation process_get_run_incarnation(const struct process *p)
+{
+    struct incarnation incarnation = p->txn.incarnation;
+    incarnation.token += p->state.discards;
+    return incarnation;
+}
+
 /* Of a decided process that has not passed all of them. */
 static inline uint32_t process_find_next_position(const struct process *p)
 {
@@ -150,17 +190,35 @@ void process_proceed(struct apply *a, struct process *p, enum process_mover move
 void process_plan_callback(struct apply *a, struct process *p, int64_t due_us);
 /* Count a failure, and try again after the back-off. */
 void process_back_off(struct apply *a, struct process *p, struct assent_bytes error);
+/* `error` must stay valid until the process is saved. */
+void process_count_failure(struct apply *a, struct process *p, struct assent_bytes error);
+/* The event of that failure, for alerts. */
+void process_emit_failure(struct apply *a, const struct process *p);
 void process_forget_failures(struct process *p);
+/* Give the open position its outcome. */
+void process_append_entry(struct apply *a, struct process *p, struct process_entry *entry,
+                          enum process_mover mover);
+/* Take the last entry back. */
+void process_remove_entry(struct apply *a, struct process *p, const struct process_entry *last);
+
+/* ---- calls.c ---- */
+
+void process_follow_open_call(struct apply *a, struct process *p, enum process_mover mover);
+/* Wait for the transaction of this entry, in place of the next run. */
+void process_reopen_call(struct apply *a, struct process *p, const struct process_entry *entry);
+/* Has a call of one step more than that step to undo? */
+bool process_has_other_work(struct store_txn *store, struct assent_bytes xid, const struct txn *call);
 
 /* ---- signal.c ---- */
 
-/* A later declaration may add an undo, but not take it away. */
-void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo);
+/* A later declaration may make a signal harmless or add an undo, but take neither away. */
+void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo,
+                            bool is_harmless);
 /* Use the oldest unused signal of the name at the open position.  False: there is none. */
 bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *ordinal);
-/* It will neither be used nor undone. */
-void process_flag_signal(struct apply *a, struct process *p, uint32_t ordinal);
-/* Of a decided process: mark an unused signal as one to undo, or else flag it.  True: it has an undo. */
+/* It will neither be used nor undone, so flag it unless it is harmless. */
+void process_drop_signal(struct apply *a, struct process *p, uint32_t ordinal);
+/* Of a decided process: mark an unused signal as one to undo, or else drop it.  True: it has an undo. */
 bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal);
 
 /* ---- dates.c: the deadline of the wait at the open position ---- */

@@ -1,15 +1,19 @@
-/* Signals.  Each one that is accepted ends as used, undone or flagged:
+/* Signals.  Each one that is accepted ends as used, undone or flagged, unless it is harmless:
  *
  *   UNUSED --a wait takes it--> USED --the process rolls back, and it has an undo--> UNDOING --> UNDONE
  *      |-----the process is decided, and it has an undo---------------------------------^
- *      '-----it has none, or an operator has stopped the process--> FLAGGED */
+ *      '-----it has none, or an operator has ended the process--> FLAGGED, or DISCARDED if it is harmless
+ *
+ * An operator can also take a used signal back from the journal, which flags or discards it likewise. */
 #include <stdio.h>
 
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/process/rows.h"
 
-enum declaration { UNDECLARED, DECLARED, DECLARED_WITH_UNDO };
+enum declaration { UNDECLARED, DECLARED, DECLARED_HARMLESS, DECLARED_WITH_UNDO };
+/* The row of a name.  Numbers are stored and never reused. */
+enum { NAME_PLAIN, NAME_WITH_UNDO, NAME_HARMLESS };
 
 static enum declaration find_declaration(const struct process *p, struct assent_bytes name)
 {
@@ -17,14 +21,19 @@ static enum declaration find_declaration(const struct process *p, struct assent_
     struct assent_bytes row;
     if (!store_get(p->store, STORE_BRANCHES, process_make_key(&k, p, PROCESS_ROW_NAME, name), &row))
         return UNDECLARED;
-    return row_take_u8(&row) != 0 ? DECLARED_WITH_UNDO : DECLARED;
+    const uint8_t stored = row_take_u8(&row);
+    if (stored == NAME_HARMLESS)
+        return DECLARED_HARMLESS;
+    return stored == NAME_PLAIN ? DECLARED : DECLARED_WITH_UNDO;
 }
 
-void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo)
+void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo,
+                            bool is_harmless)
 {
-    const uint8_t row = has_undo;
+    const enum declaration without_undo = is_harmless ? DECLARED_HARMLESS : DECLARED;
+    const uint8_t row = is_harmless && !has_undo ? NAME_HARMLESS : has_undo;
     struct store_key k;
-    if (find_declaration(p, name) < (has_undo ? DECLARED_WITH_UNDO : DECLARED))
+    if (find_declaration(p, name) < (has_undo ? DECLARED_WITH_UNDO : without_undo))
         usage_put(p->store, STORE_BRANCHES, process_make_key(&k, p, PROCESS_ROW_NAME, name),
                   (struct assent_bytes){&row, 1});
 }
@@ -73,13 +82,18 @@ bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *o
     return true;
 }
 
-void process_flag_signal(struct apply *a, struct process *p, uint32_t ordinal)
+void process_drop_signal(struct apply *a, struct process *p, uint32_t ordinal)
 {
     char error[ASSENT_NAME_BYTES_MAX + 96];
     struct process_signal signal;
     process_load_signal(p, ordinal, &signal);
-    signal.state = SIGNAL_FLAGGED;
+    const bool is_harmless =
+        !signal.has_undo && find_declaration(p, key_bytes(&signal.name)) == DECLARED_HARMLESS;
+    signal.position = signal.state == SIGNAL_USED ? UINT32_MAX : signal.position;
+    signal.state = is_harmless ? SIGNAL_DISCARDED : SIGNAL_FLAGGED;
     process_put_signal(p, ordinal, &signal);
+    if (is_harmless)
+        return;
     (void)snprintf(error, sizeof error, "the process has neither used nor undone the signal %.*s",
                    (int)signal.name.size, (const char *)signal.name.bytes);
     txn_flag(a, p->xid, &p->txn, TXN_OUTCOME_HEURISTIC, bytes_of(error));
@@ -89,8 +103,8 @@ bool process_reject_signal(struct apply *a, struct process *p, uint32_t ordinal)
 {
     struct process_signal signal;
     take_unused(p, ordinal, &signal);
-    if (!signal.has_undo || p->txn.status == TXN_STOPPED) {
-        process_flag_signal(a, p, ordinal);
+    if (!signal.has_undo || p->txn.status == TXN_STOPPED || ordinal < p->state.kept_signals) {
+        process_drop_signal(a, p, ordinal);
         return false;
     }
     signal.state = SIGNAL_UNDOING;
@@ -138,11 +152,16 @@ static uint32_t store_signal(struct apply *a, struct process *p)
 static const char *accept_signal(struct apply *a, struct process *p)
 {
     struct txn *t = &p->txn;
+    struct process_signal signal;
     const uint32_t ordinal = store_signal(a, p);
-    if (txn_stands(t) == TXN_ACTIVE && t->status != TXN_STOPPED)
+    if (arg_bool(a->command, PROCESS_SIGNAL_HARMLESS, false))
+        process_declare_signal(p, arg_bytes(a->command, PROCESS_SIGNAL_NAME), false, true);
+    if (process_is_undecided(p))
         return "STORED";
-    if (!process_reject_signal(a, p, ordinal))
-        return "FLAGGED";
+    if (!process_reject_signal(a, p, ordinal)) {
+        process_load_signal(p, ordinal, &signal);
+        return signal.state == SIGNAL_DISCARDED ? "DISCARDED" : "FLAGGED";
+    }
     if (txn_ended(t->status)) {
         txn_move(t, t->status == TXN_COMMITTED ? TXN_COMMITTING : TXN_ROLLING_BACK);
         t->finished_us = 0;

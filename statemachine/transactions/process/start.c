@@ -56,6 +56,7 @@ int process_start(struct apply *a)
     struct process p = {.store = a->txn,
                         .xid = arg_bytes(c, PROCESS_START_XID),
                         .state.ready_us = a->now_us,
+                        .state.repeats_without_limit = a->level >= LEVEL_FORWARD_PROCESSES,
                         .state.must_undo_start = arg_bool(c, PROCESS_START_HAS_UNDO, false)};
     const int rv = check_start(a, &callback);
     if (rv != ASSENT_OK)
@@ -73,7 +74,8 @@ int process_start(struct apply *a)
     for (uint32_t i = 0; i < codec_size(signals); i++) {
         const struct codec_node *signal = codec_at(signals, i);
         process_declare_signal(&p, codec_as_bytes(codec_at(signal, PROCESS_DECLARED_NAME)),
-                               codec_as_bool(codec_at(signal, PROCESS_DECLARED_HAS_UNDO)));
+                               codec_as_bool(codec_at(signal, PROCESS_DECLARED_HAS_UNDO)),
+                               codec_as_bool(codec_at(signal, PROCESS_DECLARED_HARMLESS)));
     }
     process_save(a, &p);
     outbox_record_start(a, p.xid, &p.txn, PROCESS_START_OF_ROW);

@@ -71,6 +71,14 @@ static void write_start(const struct process *p, struct codec_writer *out)
     codec_pair_uint(out, "startedMs", start.at_ms);
 }
 
+/* Two pairs, from which a run derives the id of a call of one step. */
+static void write_round(const struct process *p, struct codec_writer *out)
+{
+    const struct process_start_id start = process_make_start_id(p);
+    codec_pair_cstr(out, "startId", start.text);
+    codec_pair_uint(out, "round", p->state.round);
+}
+
 /* ---- callbacks ---- */
 
 /* The branch names its guard row.  It has the incarnation, because a later process may take the id. */
@@ -92,7 +100,8 @@ static void write_undo(const struct process *p, struct codec_writer *out, struct
 }
 
 bool process_write_callback(struct store_txn *store, struct assent_bytes xid, size_t bytes_max,
-                            struct codec_writer *out, struct store_key *branch)
+                            struct codec_writer *out, struct store_key *branch,
+                            struct incarnation *incarnation)
 {
     struct process p;
     const bool exists = process_load(store, xid, &p);
@@ -104,8 +113,10 @@ bool process_write_callback(struct store_txn *store, struct assent_bytes xid, si
     }
     if (p.state.value_bytes + p.state.length * ENTRY_BYTES_MAX > bytes_max)
         return false;
-    codec_map(out, 6);
+    *incarnation = process_get_run_incarnation(&p);
+    codec_map(out, 8);
     write_start(&p, out);
+    write_round(&p, out);
     codec_cstr(out, "journal");
     codec_list(out, p.state.length);
     for (uint32_t i = 0; i < p.state.length; i++)
@@ -117,7 +128,7 @@ bool process_write_callback(struct store_txn *store, struct assent_bytes xid, si
 
 static void write_signal(const struct process *p, uint32_t ordinal, size_t *budget, struct codec_writer *out)
 {
-    static const char *const states[] = {"UNUSED", "USED", "UNDOING", "UNDONE", "FLAGGED"};
+    static const char *const states[] = {"UNUSED", "USED", "UNDOING", "UNDONE", "FLAGGED", "DISCARDED"};
     struct process_signal signal;
     const uint32_t mark = store_mark_values(p->store);
     process_load_signal(p, ordinal, &signal);
@@ -138,9 +149,8 @@ static void write_signal(const struct process *p, uint32_t ordinal, size_t *budg
 
 static bool has_current(const struct process *p)
 {
-    const bool is_undecided = txn_stands(&p->txn) == TXN_ACTIVE && p->txn.status != TXN_STOPPED;
     return p->state.phase == PROCESS_CALLING ||
-           (is_undecided && (p->state.phase == PROCESS_WAITING || p->state.attempts > 0));
+           (process_is_undecided(p) && (p->state.phase == PROCESS_WAITING || p->state.attempts > 0));
 }
 
 /* Between two attempts of a call, it shows the last one. */
@@ -177,6 +187,14 @@ void process_show_current(struct apply *a, struct assent_bytes xid)
         write_current(a, &p);
 }
 
+static uint32_t find_awaited_position(const struct process *p)
+{
+    const struct process_state *s = &p->state;
+    if (s->phase == PROCESS_CALLING)
+        return s->length;
+    return s->passed_positions < s->length ? process_find_next_position(p) : s->ended_positions;
+}
+
 struct process_wait process_find_wait(struct store_txn *store, const struct wall *wall, int64_t now_us,
                                       struct assent_bytes xid)
 {
@@ -191,9 +209,8 @@ struct process_wait process_find_wait(struct store_txn *store, const struct wall
         wait.kind = entry.kind == ENTRY_WAIT ? PROCESS_AWAITS_SIGNAL : PROCESS_AWAITS_TIME;
         wait.name = entry.name;
         wait.until_us = s->is_date ? MAX(now_us + s->deadline_us - wall_of(wall, now_us), 1) : s->deadline_us;
-    } else if (s->phase == PROCESS_CALLING || (s->awaited != 0 && s->passed_positions < s->length)) {
-        process_load_entry(&p, s->phase == PROCESS_CALLING ? s->length : process_find_next_position(&p),
-                           &entry);
+    } else if (s->phase == PROCESS_CALLING || (s->awaited != 0 && !s->has_step_call)) {
+        process_load_entry(&p, find_awaited_position(&p), &entry);
         wait.kind = PROCESS_AWAITS_CALL;
         wait.name = entry.call;
     }
@@ -222,13 +239,15 @@ int query_process(struct apply *a)
         return rv;
     const bool has_outcome = t->outcome != TXN_OUTCOME_NONE, has_error = t->error.size > 0;
     const bool has_reason = t->reason.size > 0 && t->status != TXN_ACTIVE;
-    const bool has_result = txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED;
+    const bool has_result =
+        (txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED) && !p.state.is_finished_by_operator;
     const uint64_t undone_ms = process_load_start(&p).undone_ms;
-    codec_map(out, 10 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
+    codec_map(out, 12 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
                        has_result + has_current(&p) + (undone_ms > 0));
     codec_pair_text(out, "xid", scoped_name(p.xid, NULL));
     txn_show_incarnation(out, t);
     write_start(&p, out);
+    write_round(&p, out);
     codec_pair_cstr(out, "status", txn_status_name(t->status));
     codec_pair_uint(out, "failures", t->failures);
     if (has_outcome)

@@ -245,7 +245,8 @@ void phase_two_carry_out(struct apply *a, struct assent_bytes xid, struct txn *t
 
 bool phase_two_is_turn(const struct txn *t, uint32_t ordinal, const struct branch_plan *plan)
 {
-    return !txn_in_order(t) || ordinal == t->cursor || phase_two_aside(t, plan);
+    const bool is_passed = t->process.has_passed_cancel && (ordinal > t->cursor || t->cursor == t->branches);
+    return !txn_in_order(t) || ordinal == t->cursor || is_passed || phase_two_aside(t, plan);
 }
 
 void phase_two_derive_progress(const struct txn *t, const struct branch_plan *plan, uint32_t ordinal,
@@ -268,6 +269,8 @@ void phase_two_done(struct apply *a, struct assent_bytes xid, struct txn *t, uin
 {
     enum sm_op op = phase_two_op(t);
     txn_call_succeeded(a, xid, t);
+    if (t->process.has_passed_cancel)
+        nest_moved(a, xid, t);
     if (phase_two_resume_confirms(a, xid, t) || !txn_in_order(t) || t->pending == 0 || txn_is_waiting(t) ||
         ordinal != t->cursor)
         return;
@@ -296,6 +299,17 @@ void phase_two_turn(struct apply *a, struct assent_bytes xid, struct txn *t, enu
     branch_progress_put(a->txn, xid, 0, t, &p);
     branch_event(a, xid, t, name, p.status);
     txn_call_succeeded(a, xid, t);
+}
+
+/* In the call of a process, no other step waits for the failing cancel of a step that has failed itself. */
+static void pass_failing_cancel(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal)
+{
+    if (!t->process.is_call || !t->steps || a->level < LEVEL_FORWARD_PROCESSES)
+        return;
+    t->process.has_passed_cancel = true;
+    if (ordinal == t->cursor)
+        turn_put(a, xid, t, SM_OP_CANCEL, ordinal - 1, a->now_us);
+    nest_moved(a, xid, t);
 }
 
 void phase_two_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal,
@@ -331,6 +345,8 @@ void phase_two_report(struct apply *a, struct assent_bytes xid, struct txn *t, u
     work_clear(a->txn, was_due_us, xid, r->branch);
     if (p->next_due_us != 0) {
         work_put(a, p->next_due_us, xid, r->branch, r->op, p->attempts, t->token, ordinal);
+        if (r->op == SM_OP_CANCEL && p->history.has_failed)
+            pass_failing_cancel(a, xid, t, ordinal);
     } else {
         branch_event(a, xid, t, r->branch, p->status);
         if (r->op == SM_OP_CANCEL)

@@ -102,8 +102,11 @@ static const struct {
      "'owner':'o','traceparent':'tp','tracestate':'ts','application':'a','input':[1],'context':{},"
      "'hasUndo':true,'signals':[{'name':'paid','hasUndo':true}],'ofRow':'db','rowCreatedUs':2,"
      "'mayHaveRun':true}"},
+    {COMMAND_PROCESS_START,
+     "{'xid':'p','name':'n','url':'http://u','signingKey':'s','signals':[{'name':'seen','harmless':true}]}"},
     {COMMAND_PROCESS_SIGNAL,
      "{'xid':'p','name':'n','value':1,'id':'i','hasUndo':true,'by':'ann','reason':'r','ofRow':'x'}"},
+    {COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'n','harmless':true}"},
     {COMMAND_PROCESS_CANCEL, "{'xid':'p','by':'ann','reason':'r','ofRow':'x'}"},
     {COMMAND_PROCESS_ADVANCE,
      "{'xid':'p','incarnation':'i','position':1,'committed':{'xid':'a','branch':'b','result':1},"
@@ -112,6 +115,14 @@ static const struct {
      "'failedBranch':'s','failure':'f','outcome':'HEURISTIC'},"
      "'wait':{'name':'n','hasUndo':true,'timeoutMs':4,'untilMs':5},'end':{'result':6,'failure':'f'},"
      "'stop':{'message':'m'}}"},
+    {COMMAND_PROCESS_ADVANCE,
+     "{'xid':'p','position':1,'committed':{'xid':'a','branch':'b','attempt':2},"
+     "'failed':{'xid':'a','branch':'b','attempt':3,'stop':true},'wait':{'name':'n','harmless':true},"
+     "'step':{'branch':'b','name':'f','step':'s','confirmUrl':'http://c','cancelUrl':'http://x',"
+     "'signingKey':'k','payload':{},'keepResult':true,'callbackTimeoutMs':4,'timeoutMs':5,'retryMs':6}}"},
+    {COMMAND_PROCESS_FAIL_CALL, "{'xid':'p','position':1,'by':'ann','reason':'r'}"},
+    {COMMAND_PROCESS_DISCARD_SIGNAL, "{'xid':'p','position':1,'by':'ann','reason':'r'}"},
+    {COMMAND_PROCESS_FINISH, "{'xid':'p','position':1,'by':'ann','reason':'r'}"},
     {COMMAND_TXN_CONCLUDE, "{'xid':'x','branch':'b','committed':true}"},
     {COMMAND_TXN_STEP,
      "{'xid':'x','branch':'b','incarnation':'i','step':'s','confirmUrl':'c','cancelUrl':'x',"

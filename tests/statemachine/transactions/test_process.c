@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/commands/reported_work.h"
 #include "common/codec/conceal.h"
 #include "common/codec/level.h"
 #include "trees.h"
@@ -28,11 +29,16 @@ static struct sm_harness *h;
     return code;
 }
 
+static void begin_level(unsigned level, unsigned number)
+{
+    OK(run(COMMAND_FEATURE_LEVEL, "{'level':%u,'draw':%u,'cluster':%u,'incarnation':%u,'wallUs':1}", level,
+           number, number, number));
+    OK(run(COMMAND_NAMESPACE_CONFIRM, "{'all':true}"));
+}
+
 static void begin_incarnation(unsigned number)
 {
-    OK(run(COMMAND_FEATURE_LEVEL, "{'level':%u,'draw':%u,'cluster':%u,'incarnation':%u,'wallUs':1}",
-           LEVEL_NEWEST, number, number, number));
-    OK(run(COMMAND_NAMESPACE_CONFIRM, "{'all':true}"));
+    begin_level(LEVEL_NEWEST, number);
 }
 
 static int start(const char *xid, const char *name, const char *more)
@@ -105,6 +111,11 @@ static int act(const char *xid, const char *action, const char *more)
     return run(COMMAND_TXN_ACT, "{'xid':'%s','act':'%s'," WHO "%s}", xid, action, more);
 }
 
+static int take_exit(uint32_t type, unsigned position)
+{
+    return run(type, "{'xid':'p','position':%u," WHO "}", position);
+}
+
 static void pass_time(int64_t ms)
 {
     sm_advance(h, ms);
@@ -121,7 +132,7 @@ static const char *show(const char *path)
 
 /* The only call that is planned, as "xid:op", or "". */
 struct planned {
-    char name[64], branch[64], signal[16];
+    char name[80], branch[64], signal[16];
     enum sm_op op;
     uint32_t attempt;
     int64_t in_ms;
@@ -231,6 +242,7 @@ static void a_failure_undoes_everything_in_reverse(void **state)
     OK(advance(3, "'end':{'failure':'no room'}"));
     for (int i = 0; i < 30; i++) /* without a limit */
         respond("p:compensate", SM_OUTCOME_FAILURE, ",'error':'HTTP 409'");
+    shows("error", "the undo of the signal paid: HTTP 409");
     undo("2");
     succeed("b:cancel");
     undo("1");
@@ -287,13 +299,320 @@ static void other_failures_are_repeated_until_their_limit(void **state)
     }
     shows("error", "card 4111");
     assert_int_equal(sm_uint(h, "current.attempts"), 1100);
-    pass_time(6 * HOUR_MS);
-    OK(begin_call(0, "last", ""));
-    OK(fail_call(0, "last", ",'outcome':'HEURISTIC'"));
+    pass_time(24 * HOUR_MS);
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'failing':true,'overdueMs':3600000}"));
+    assert_int_equal(sm_count(h, "transactions"), 1);
+    OK(begin_call(0, "limited", ",'retryMs':5000")); /* corrected code gives it a limit */
+    OK(fail_call(0, "limited", ""));
+    assert_in_range(find_planned().in_ms, 4990, 5000);
+    pass_time(5000);
+    OK(begin_call(0, "mistake", ",'retryMs':5000"));
+    OK(fail_call(0, "mistake", ",'stop':true"));
+    shows("journal.0.outcome", "");
+    OK(begin_call(0, "last", ",'retryMs':5000"));
+    OK(fail_call(0, "last", ""));
     shows("journal.0.outcome", "failure");
     assert_false(sm_bool(h, "journal.0.refused"));
+}
+
+static int set_up_previous_release(void **state)
+{
+    const int rv = sm_harness_setup(state);
+    h = *state;
+    h->walled = true;
+    begin_level(LEVEL_PROCESSES, 1);
+    OK(start("p", "trip", ""));
+    return rv;
+}
+
+static void a_process_of_the_previous_release_keeps_its_six_hours(void **state)
+{
+    (void)state;
+    begin_incarnation(1);
+    OK(begin_call(0, "a", ""));
+    OK(fail_call(0, "a", ""));
+    pass_time(6 * HOUR_MS);
+    OK(begin_call(0, "b", ""));
+    OK(fail_call(0, "b", ""));
+    shows("journal.0.outcome", "failure");
+}
+
+static void the_third_compensated_attempt_pauses_for_an_hour(void **state)
+{
+    (void)state;
+    const int64_t pauses_ms[] = {1000, 2000, 4000, HOUR_MS, 2 * HOUR_MS};
+    char xid[16], cancel[32], undone[16];
+    (void)snprintf(undone, sizeof undone, ",'work':%d", REPORTED_WORK_UNDONE);
+    for (unsigned i = 0; i < 5; i++) {
+        (void)snprintf(xid, sizeof xid, "a%u", i);
+        (void)snprintf(cancel, sizeof cancel, "%s:cancel", xid);
+        OK(begin_call(0, xid, ""));
+        add_step(xid, "");
+        OK(fail_call(0, xid, i == 0 ? ",'failedBranch':'s'" : "")); /* the first step has not committed */
+        respond(cancel, SM_OUTCOME_SUCCESS, undone);
+        assert_in_range(pauses_ms[i] - find_planned().in_ms, 0, 2);
+    }
+}
+
+static void a_flagged_attempt_suspends_it(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ""));
+    OK(fail_call(0, "a", ",'outcome':'HEURISTIC'"));
+    shows("status", "SUSPENDED");
+    shows("outcome", "HEURISTIC");
+    plans("");
+    OK(act("p", "resume", ""));
+    plans("p:callback");
+    OK(begin_call(0, "b", ""));
+    OK(fail_call(0, "b", ""));
+    shows("status", "ACTIVE");
+}
+
+static void a_late_refusal_counts_until_the_next_attempt(void **state)
+{
+    (void)state;
+    OK(begin_call(0, "a", ",'timeoutMs':50"));
+    pass_time(50);
+    respond("a:query", SM_OUTCOME_FAILURE, "");
+    OK(begin_call(0, "b", ",'timeoutMs':50"));
+    assert_int_equal(fail_call(0, "a", ",'refused':true"), ASSENT_CONFLICT);
+    pass_time(50);
+    respond("b:query", SM_OUTCOME_FAILURE, "");
+    shows("journal.0.outcome", "");
+    OK(fail_call(0, "b", ",'refused':true"));
+    shows("journal.0.message", "card 4111");
+    assert_true(find_planned().in_ms <= 0);
+}
+
+static void report_cancel(const char *branch, unsigned attempt, enum sm_outcome outcome)
+{
+    struct planned p = {.name = "a", .op = SM_OP_CANCEL, .attempt = attempt};
+    (void)snprintf(p.branch, sizeof p.branch, "%s", branch);
+    OK(report_planned(&p, outcome, outcome == SM_OUTCOME_SUCCESS ? "" : ",'error':'HTTP 503'"));
+}
+
+static void fail_with_failing_compensation(const char *more)
+{
+    OK(begin_call(0, "a", more));
+    add_step("a", "");
+    OK(run(COMMAND_TXN_STEP, "{'xid':'a','branch':'t','step':'t','cancelUrl':'http://s/x'," KEY "}"));
+    OK(fail_call(0, "a", ",'failedBranch':'t'"));
+    report_cancel("t", 0, SM_OUTCOME_ERROR);
+    report_cancel("t", 1, SM_OUTCOME_ERROR);
+    shows("error", ""); /* it waits for the step that has committed */
+    report_cancel("s", 0, SM_OUTCOME_SUCCESS);
+    shows("error", "HTTP 503");
+    shows("journal.0.outcome", "");
+}
+
+static void a_failing_compensation_holds_the_end_but_not_the_limit(void **state)
+{
+    (void)state;
+    fail_with_failing_compensation(",'retryMs':5000");
+    pass_time(5000);
+    shows("journal.0.outcome", "failure");
+    OK(advance(1, "'end':{}"));
+    stands(h, "p", "COMMITTING");
+    OK(act("p", "pause", ""));
+    OK(act("p", "resume", ""));
+    OK(act("a", "pause", ""));
+    plans("");
+    OK(act("a", "resume", ""));
+    succeed("a:cancel");
+    stands(h, "p", "COMMITTED");
+}
+
+static void a_failing_compensation_holds_no_undo(void **state)
+{
+    (void)state;
+    fail_with_failing_compensation("");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"));
+    OK(act("p", "skip", ",'branch':'00'")); /* the undo of the start is due */
+    stands(h, "p", "ROLLING_BACK");
+    succeed("a:cancel");
+    stands(h, "p", "ROLLED_BACK");
+}
+
+static void a_busy_instance_is_no_failure(void **state)
+{
+    (void)state;
+    respond("p:callback", SM_OUTCOME_ONGOING, ",'error':'HTTP 429'");
+    shows("error", "");
+    assert_in_range(find_planned().in_ms, 990, 1000);
+}
+
+/* ---- a call of one step ---- */
+
+/* What follows "call-" in its xid, and "step-" in its branch. */
+static char step_id[64];
+
+static int begin_step(const char *more)
+{
+    char start_id[40];
+    (void)snprintf(start_id, sizeof start_id, "%s", show("startId"));
+    const unsigned position = sm_count(h, "journal");
+    (void)snprintf(step_id, sizeof step_id, "%s-%u-%u", start_id, position, (unsigned)sm_uint(h, "round"));
+    return run(COMMAND_PROCESS_ADVANCE,
+               "{'xid':'p','position':%u,'step':{'name':'f','branch':'step-%s','step':'s',"
+               "'cancelUrl':'http://s/x'," KEY "%s}}",
+               position, step_id, more);
+}
+
+static int report_step(const char *report, unsigned attempt, const char *more)
+{
+    return run(COMMAND_PROCESS_ADVANCE,
+               "{'xid':'p','position':%d,'%s':{'xid':'call-%s','branch':'step-%s','attempt':%u%s}}",
+               report[0] == 'c', report, step_id, step_id, attempt, more);
+}
+
+static int add_other_step(const char *incarnation)
+{
+    return run(COMMAND_TXN_STEP,
+               "{'xid':'call-%s','incarnation':'%s','branch':'o','step':'o','cancelUrl':'http://s/x'," KEY
+               "}",
+               step_id, incarnation);
+}
+
+static void cancel_step(void)
+{
+    char name[80];
+    (void)snprintf(name, sizeof name, "call-%s:cancel", step_id);
+    succeed(name);
+}
+
+static void the_attempts_of_one_step_share_its_registration(void **state)
+{
+    (void)state;
+    char first[40];
+    OK(begin_step(",'payload':[1],'timeoutMs':50"));
+    (void)snprintf(first, sizeof first, "%s", sm_text(h, "incarnation"));
+    assert_int_equal(begin_step(""), ASSENT_CONFLICT);
+    pass_time(50);
+    plans("p:callback"); /* neither a query nor a cancel */
+    shows("error", "timeout");
+    assert_int_equal(add_other_step(first), ASSENT_TXN_NOT_FOUND);
+    OK(begin_step(",'payload':[2]"));
+    assert_string_equal(sm_text(h, "payload"), "[1]");
+    assert_int_equal(sm_uint(h, "attempt"), 2);
+    assert_int_equal(report_step("committed", 1, ""), ASSENT_CONFLICT);
+    assert_int_equal(report_step("failed", 1, ",'refused':true"), ASSENT_CONFLICT);
+    OK(report_step("failed", 2, ",'message':'it is down'"));
+    shows("error", "it is down");
+    sm_reincarnate(h);
+    OK(begin_step(",'timeoutMs':50"));
+    pass_time(50);
+    OK(report_step("committed", 3, ",'result':5")); /* late, but before the next attempt */
+    shows("journal.0.value", "5");
+    OK(advance(1, "'end':{'failure':'no room'}"));
+    cancel_step();
+    undo("");
+    shows("outcome", "");
+}
+
+static void one_step_with_other_work_gets_a_new_id(void **state)
+{
+    (void)state;
+    char incarnation[40];
+    OK(begin_step(""));
+    (void)snprintf(incarnation, sizeof incarnation, "%s", sm_text(h, "incarnation"));
+    OK(add_other_step(incarnation));
+    assert_true(sm_bool(h, "inCall"));
+    OK(report_step("failed", 1, ",'message':'it is down'"));
+    cancel_step();
+    cancel_step();
+    assert_int_equal(report_step("committed", 1, ""), ASSENT_CONFLICT);
+    shows("outcome", "");
+    assert_int_equal(sm_uint(h, "round"), 1);
+    OK(begin_step(""));
+    OK(report_step("failed", 2, ",'refused':true"));
+    shows("journal.0.outcome", "");
+    cancel_step();
+    shows("journal.0.outcome", "failure");
+    assert_int_equal(sm_uint(h, "round"), 0);
+}
+
+static void one_step_is_cancelled_before_anything_takes_its_place(void **state)
+{
+    (void)state;
+    OK(begin_step(""));
+    OK(report_step("failed", 1, ""));
+    assert_int_equal(take_exit(COMMAND_PROCESS_FINISH, 0), ASSENT_CONFLICT);
+    assert_int_equal(advance(0, "'end':{}"), ASSENT_CONFLICT);
+    cancel_step();
+    plans("p:callback");
+    OK(begin_step(""));
+    OK(report_step("failed", 2, ""));
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"));
+    cancel_step();
+    undo("");
+    stands(h, "p", "ROLLED_BACK");
+}
+
+/* ---- exits ---- */
+
+static void an_operator_fails_the_open_call(void **state)
+{
+    (void)state;
+    assert_int_equal(take_exit(COMMAND_PROCESS_FAIL_CALL, 0), ASSENT_CONFLICT);
+    OK(begin_call(0, "a", ""));
+    assert_int_equal(take_exit(COMMAND_PROCESS_FAIL_CALL, 0), ASSENT_CONFLICT);
+    OK(fail_call(0, "a", ""));
+    assert_int_equal(take_exit(COMMAND_PROCESS_FAIL_CALL, 1), ASSENT_CONFLICT);
+    OK(take_exit(COMMAND_PROCESS_FAIL_CALL, 0));
+    shows("journal.0.message", "card 4111");
+    plans("p:callback");
+    OK(begin_step(",'timeoutMs':50"));
+    pass_time(50);
+    OK(act("p", "pause", ""));
+    OK(take_exit(COMMAND_PROCESS_FAIL_CALL, 1));
+    cancel_step();
+    OK(take_exit(COMMAND_PROCESS_FINISH, 2));
+    stands(h, "p", "COMMITTED");
+    OK(sm_ask(h, QUERY_AUDIT, "{}"));
+    assert_non_null(strstr(sm_json(h), "\"fail-call\""));
+}
+
+static void an_operator_discards_a_signal_and_fences_the_runs_that_have_it(void **state)
+{
+    (void)state;
+    char stale[80];
+    (void)snprintf(stale, sizeof stale, "'incarnation':'%s','end':{}", show("incarnation"));
+    (void)send_signal("paid", ",'value':1");
+    (void)send_signal("paid", ",'value':2");
+    OK(advance(0, "'wait':{'name':'paid'}"));
+    assert_int_equal(take_exit(COMMAND_PROCESS_DISCARD_SIGNAL, 0), ASSENT_CONFLICT); /* it has not stopped */
+    OK(advance(1, "'stop':{'message':'the value does not fit'}"));
+    OK(take_exit(COMMAND_PROCESS_DISCARD_SIGNAL, 0));
+    assert_true(find_planned().in_ms <= 0);
+    shows("signals.0.state", "FLAGGED");
+    OK(advance(0, "'wait':{'name':'paid'}"));
+    assert_string_equal(sm_text(h, "entry.value"), "2");
+    assert_int_equal(advance(1, stale), ASSENT_TXN_NOT_FOUND);
+    OK(advance(1, "'end':{}"));
+    shows("status", "COMMITTED");
     shows("outcome", "HEURISTIC");
 }
+
+static void an_operator_finishes_it_without_any_undo(void **state)
+{
+    (void)state;
+    make_call(0, "a", ",'confirmUrl':'http://s/c'");
+    (void)send_signal("paid", ",'value':1");
+    (void)send_signal("seen", ",'hasUndo':false,'harmless':true");
+    assert_int_equal(take_exit(COMMAND_PROCESS_FINISH, 0), ASSENT_CONFLICT);
+    OK(take_exit(COMMAND_PROCESS_FINISH, 1));
+    succeed("a:confirm");
+    shows("status", "COMMITTED");
+    shows("result", "");
+    shows("signals.0.state", "FLAGGED");
+    shows("signals.1.state", "DISCARDED");
+    assert_int_equal(take_exit(COMMAND_PROCESS_FINISH, 1), ASSENT_TXN_DECIDED);
+    assert_string_equal(send_signal("seen", ""), "DISCARDED");
+    assert_string_equal(send_signal("paid", ",'value':2"), "UNDONE");
+}
+
+/* ---- crashes, cancellations and changed code ---- */
 
 static void after_a_crash_the_row_decides(void **state)
 {
@@ -453,8 +772,8 @@ static void a_long_journal_ends_in_parts(void **state)
         (void)snprintf(xid, sizeof xid, "a%u", i);
         make_call(i, xid, NULL);
     }
-    assert_int_equal(begin_call(1000, "b", ""), ASSENT_LIMIT);
-    assert_int_equal(advance(1000, "'wait':{}"), ASSENT_LIMIT);
+    assert_int_equal(begin_call(1000, "b", ""), ASSENT_INVALID);
+    assert_int_equal(advance(1000, "'wait':{}"), ASSENT_INVALID);
     OK(advance(1000, "'end':{}"));
     stands(h, "a0", "COMMITTED");
     stands(h, "a100", "PREPARING");
@@ -476,13 +795,13 @@ static void values_have_limits(void **state)
 #define LONG_SIGNAL "{'xid':'p','name':'paid','value':'%0*d'}"
     assert_int_equal(run(COMMAND_PROCESS_SIGNAL, LONG_SIGNAL, 65535, 0), ASSENT_TOO_LARGE);
     assert_int_equal(run(COMMAND_PROCESS_ADVANCE, "{'xid':'p','position':0,'end':{'result':'%065535d'}}", 0),
-                     ASSENT_LIMIT);
+                     ASSENT_INVALID);
     for (unsigned i = 0; i < 1000; i++)
         OK(run(COMMAND_PROCESS_SIGNAL, LONG_SIGNAL, i < 50 ? 65534 : 1, 0));
     assert_int_equal(run(COMMAND_PROCESS_SIGNAL, LONG_SIGNAL, 1, 0), ASSENT_LIMIT);
     for (unsigned i = 0; i < 48; i++)
         OK(advance(i, "'wait':{'name':'paid'}"));
-    assert_int_equal(advance(48, "'wait':{'name':'paid'}"), ASSENT_LIMIT);
+    assert_int_equal(advance(48, "'wait':{'name':'paid'}"), ASSENT_INVALID);
     shows("signals.999.name", "paid");
     assert_true(sm_bool(h, "signals.49.valueOmitted"));
 }
@@ -654,6 +973,20 @@ int main(void)
         TEST(the_position_is_the_fence),
         TEST(a_refusal_is_recorded_after_its_compensation),
         TEST(other_failures_are_repeated_until_their_limit),
+        cmocka_unit_test_setup_teardown(a_process_of_the_previous_release_keeps_its_six_hours,
+                                        set_up_previous_release, sm_harness_teardown),
+        TEST(the_third_compensated_attempt_pauses_for_an_hour),
+        TEST(a_flagged_attempt_suspends_it),
+        TEST(a_late_refusal_counts_until_the_next_attempt),
+        TEST(a_failing_compensation_holds_the_end_but_not_the_limit),
+        TEST(a_failing_compensation_holds_no_undo),
+        TEST(a_busy_instance_is_no_failure),
+        TEST(the_attempts_of_one_step_share_its_registration),
+        TEST(one_step_with_other_work_gets_a_new_id),
+        TEST(one_step_is_cancelled_before_anything_takes_its_place),
+        TEST(an_operator_fails_the_open_call),
+        TEST(an_operator_discards_a_signal_and_fences_the_runs_that_have_it),
+        TEST(an_operator_finishes_it_without_any_undo),
         TEST(after_a_crash_the_row_decides),
         TEST(a_cancellation_asks_for_the_open_call),
         TEST(a_cancellation_may_come_too_late),
