@@ -1,8 +1,9 @@
 /* Processes: somebody starts one, signals it and may cancel it, and each callback starts a run.  The function
- * makes a call, waits for a payment, makes another call, and sleeps.
+ * makes a call, waits for a payment, makes another call, and sleeps.  That may be a call of one step.
  *
- * Runs die at any point, and several may meet.  In the end each call stands once or is undone, and each
- * signal that was accepted is used or undone. */
+ * Runs die or stop at any point, and several may meet.  In the end each call stands once or is undone, a call
+ * of one step has had one id, and each signal that was accepted is used or undone.  Only a decision has
+ * undone a process. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,15 +18,16 @@
 #define PROCESS_SEEDS 7000u
 #define TRIPS         12u
 #define ATTEMPTS_MAX  512u
+#define STEP_CALL     0u /* the attempt that stands for the call of one step */
 #define SIGNALS_MAX   3u
 #define SIGNING_KEY   "0123456789abcdef0123456789abcdef"
 #define SERVICE_URL   "http://trips/"
 
 enum { AT_FIRST_CALL, AT_PAYMENT, AT_SECOND_CALL, AT_SLEEP, AT_END };
 enum { SENT_START, SENT_SIGNAL, SENT_CANCEL };
-enum { SENT_READ, SENT_CALL, SENT_STEP, SENT_WAIT, SENT_LAST };
+enum { SENT_READ, SENT_CALL, SENT_STEP, SENT_STEP_CALL, SENT_WAIT, SENT_LAST };
 
-/* Its xid is that of the process, a dot and its number. */
+/* Its xid is that of the process, a dot and its number.  The attempts of a call of one step share one. */
 struct attempt {
     uint32_t position;
     enum { ROW_NONE, ROW_COMMITTED, ROW_BARRED } row;
@@ -34,8 +36,9 @@ struct attempt {
 
 /* Its xid is "trip" and its number. */
 struct trip {
-    bool is_started, throws;
-    uint32_t signals; /* accepted */
+    bool is_started, throws, has_step_call, has_decided;
+    char step_xid[2 * XID_BYTES], step_branch[2 * XID_BYTES]; /* of the call of one step, once it has begun */
+    uint32_t signals;                                         /* accepted */
     uint32_t attempt_count, undo_count;
     struct attempt attempts[ATTEMPTS_MAX];
     char undos[SIGNALS_MAX + 2][64]; /* their branches */
@@ -43,6 +46,8 @@ struct trip {
 
 struct run {
     uint32_t position, attempt;
+    uint32_t step_number; /* the cluster's number of the attempt; 0: it is no call of one step */
+    char step_branch[2 * XID_BYTES];
     bool has_committed; /* the attempt at the previous position, and the cluster does not know it yet */
     bool has_failed;
 };
@@ -89,9 +94,15 @@ static struct fields open_object(struct fields *f, uint32_t field, uint32_t last
 
 static void write_attempt(struct client *c, struct codec_writer *w)
 {
+    const struct run *run = c->script;
     char xid[2 * XID_BYTES];
-    (void)snprintf(xid, sizeof xid, "%s.%u", c->xid, ((struct run *)c->script)->attempt);
-    codec_cstr(w, xid);
+    (void)snprintf(xid, sizeof xid, "%s.%u", c->xid, run->attempt);
+    codec_cstr(w, run->step_number > 0 ? find_trip(c->world, c->xid)->step_xid : xid);
+}
+
+static const char *get_row_branch(const struct run *run)
+{
+    return run->step_number > 0 ? run->step_branch : "row";
 }
 
 /* ---- a run ---- */
@@ -108,9 +119,13 @@ static struct fields open_advance(struct client *c, int step, uint32_t operation
     codec_cstr(go_to(&f, PROCESS_ADVANCE_XID), c->xid);
     codec_uint(go_to(&f, PROCESS_ADVANCE_POSITION), run->position);
     if (run->has_committed) {
-        struct fields call = open_object(&f, PROCESS_ADVANCE_COMMITTED, PROCESS_COMMITTED_BRANCH);
+        struct fields call =
+            open_object(&f, PROCESS_ADVANCE_COMMITTED,
+                        run->step_number > 0 ? PROCESS_COMMITTED_ATTEMPT : PROCESS_COMMITTED_BRANCH);
         write_attempt(c, go_to(&call, PROCESS_COMMITTED_XID));
-        codec_cstr(go_to(&call, PROCESS_COMMITTED_BRANCH), "row");
+        codec_cstr(go_to(&call, PROCESS_COMMITTED_BRANCH), get_row_branch(run));
+        if (run->step_number > 0)
+            codec_uint(go_to(&call, PROCESS_COMMITTED_ATTEMPT), run->step_number);
     }
     run->has_committed = false;
     return f;
@@ -132,6 +147,31 @@ static void write_call(struct client *c, struct trip *trip)
     codec_uint(go_to(&call, PROCESS_CALL_RETRY_MS), 3000);
 }
 
+static void write_step_call(struct client *c)
+{
+    const struct run *run = c->script;
+    struct trip *trip = find_trip(c->world, c->xid);
+    if (trip->step_branch[0] != 0 && strcmp(trip->step_branch, run->step_branch) != 0)
+        cluster_fail(c->world->cluster, "the call of one step of %s has a second id", c->xid);
+    memcpy(trip->step_branch, run->step_branch, sizeof trip->step_branch);
+    struct fields f = open_advance(c, SENT_STEP_CALL, PROCESS_ADVANCE_STEP);
+    struct fields step = open_object(&f, PROCESS_ADVANCE_STEP, PROCESS_STEP_RETRY_MS);
+    codec_cstr(go_to(&step, PROCESS_STEP_BRANCH), run->step_branch);
+    codec_cstr(go_to(&step, PROCESS_STEP_NAME), "book");
+    codec_cstr(go_to(&step, PROCESS_STEP_STEP), "charge");
+    codec_cstr(go_to(&step, PROCESS_STEP_CANCEL_URL), SERVICE_URL);
+    codec_cstr(go_to(&step, PROCESS_STEP_SIGNING_KEY), SIGNING_KEY);
+    codec_uint(go_to(&step, PROCESS_STEP_TIMEOUT_MS), client_random(c, 4) == 0 ? 10 : 500);
+    codec_uint(go_to(&step, PROCESS_STEP_RETRY_MS), 3000);
+}
+
+static void write_stop(struct client *c)
+{
+    struct fields f = open_advance(c, SENT_LAST, PROCESS_ADVANCE_STOP);
+    struct fields stop = open_object(&f, PROCESS_ADVANCE_STOP, PROCESS_STOP_MESSAGE);
+    codec_cstr(go_to(&stop, PROCESS_STOP_MESSAGE), "a typing error");
+}
+
 static void write_wait(struct client *c, const char *name)
 {
     struct fields f = open_advance(c, SENT_WAIT, PROCESS_ADVANCE_WAIT);
@@ -145,6 +185,7 @@ static void write_end(struct client *c, bool throws)
 {
     struct fields f = open_advance(c, SENT_LAST, PROCESS_ADVANCE_END);
     struct fields end = open_object(&f, PROCESS_ADVANCE_END, PROCESS_END_FAILURE);
+    find_trip(c->world, c->xid)->has_decided |= throws;
     if (throws)
         codec_cstr(go_to(&end, PROCESS_END_FAILURE), "no room");
     else
@@ -164,10 +205,14 @@ static void send_operation(struct client *c)
         client_done(c);
         return;
     }
-    if (run->has_failed || run->position == AT_END)
+    if (dies(c))
+        write_stop(c);
+    else if (run->has_failed || run->position == AT_END)
         write_end(c, run->has_failed || trip->throws);
     else if (run->position == AT_PAYMENT || run->position == AT_SLEEP)
         write_wait(c, run->position == AT_PAYMENT ? "paid" : "");
+    else if (run->position == AT_SECOND_CALL && trip->has_step_call)
+        write_step_call(c);
     else
         write_call(c, trip);
     client_send(c);
@@ -186,20 +231,31 @@ static void send_step(struct client *c)
 
 static void send_failure(struct client *c)
 {
+    const struct run *run = c->script;
+    const bool is_step_call = run->step_number > 0;
     struct fields f = open_advance(c, SENT_LAST, PROCESS_ADVANCE_FAILED);
-    struct fields call = open_object(&f, PROCESS_ADVANCE_FAILED, PROCESS_FAILED_REFUSED);
+    struct fields call = open_object(&f, PROCESS_ADVANCE_FAILED,
+                                     is_step_call ? PROCESS_FAILED_ATTEMPT : PROCESS_FAILED_FAILED_BRANCH);
     write_attempt(c, go_to(&call, PROCESS_FAILED_XID));
-    codec_cstr(go_to(&call, PROCESS_FAILED_BRANCH), "row");
+    codec_cstr(go_to(&call, PROCESS_FAILED_BRANCH), get_row_branch(run));
     codec_bool(go_to(&call, PROCESS_FAILED_REFUSED), client_random(c, 2) == 0);
+    if (get_attempt(c)->has_acted)
+        codec_nil(go_to(&call, PROCESS_FAILED_FAILED_BRANCH));
+    else
+        codec_cstr(go_to(&call, PROCESS_FAILED_FAILED_BRANCH), is_step_call ? run->step_branch : "step");
+    if (is_step_call)
+        codec_uint(go_to(&call, PROCESS_FAILED_ATTEMPT), run->step_number);
     client_send(c);
 }
 
-/* The step's work and the caller's commit, each behind its guard. */
+/* The step's work and the caller's commit, each behind its guard.  In a call of one step they are one. */
 static void finish_call(struct client *c)
 {
     struct run *run = c->script;
     struct attempt *attempt = get_attempt(c);
-    attempt->has_acted = !attempt->is_cancelled;
+    attempt->has_acted |= !attempt->is_cancelled && client_random(c, 10) != 0;
+    if (run->step_number > 0 && attempt->has_acted && !attempt->is_cancelled)
+        attempt->row = ROW_COMMITTED;
     if (dies(c)) {
         client_done(c);
     } else if (!attempt->has_acted || attempt->row == ROW_BARRED || client_random(c, 10) == 0) {
@@ -223,6 +279,23 @@ static void replay(struct run *run, const struct codec_node *journal)
         run->has_failed |= has_outcome(codec_at(journal, run->position), "failure");
 }
 
+static void name_step(struct run *run, const struct codec_node *view)
+{
+    const struct assent_bytes start = codec_as_bytes(codec_get(view, "startId"));
+    (void)snprintf(run->step_branch, sizeof run->step_branch, "step-%.*s-%d-%u", (int)start.size,
+                   (const char *)start.base, AT_SECOND_CALL,
+                   run->position == AT_SECOND_CALL ? (unsigned)codec_as_uint(codec_get(view, "round")) : 0);
+}
+
+static void take_step_call(struct client *c, const struct result *r)
+{
+    struct run *run = c->script;
+    struct trip *trip = find_trip(c->world, c->xid);
+    (void)client_word(r, "callXid", trip->step_xid, sizeof trip->step_xid);
+    run->attempt = STEP_CALL;
+    run->step_number = (uint32_t)codec_as_uint(codec_get(r->data, "attempt"));
+}
+
 static void begin_run(struct client *c)
 {
     c->step = SENT_READ;
@@ -242,13 +315,17 @@ static void continue_run(struct client *c, const struct result *r)
         client_done(c);
         return;
     }
-    if (c->step == SENT_READ)
+    if (c->step == SENT_READ) {
         replay(run, codec_get(r->data, "journal"));
+        name_step(run, r->data);
+    } else if (c->step == SENT_STEP_CALL) {
+        take_step_call(c, r);
+    }
     run->position += c->step == SENT_WAIT;
     client_later(c, client_delay_us(c),
-                 c->step == SENT_CALL   ? send_step
-                 : c->step == SENT_STEP ? finish_call
-                                        : send_operation);
+                 c->step == SENT_CALL                                ? send_step
+                 : c->step == SENT_STEP || c->step == SENT_STEP_CALL ? finish_call
+                                                                     : send_operation);
 }
 
 static const struct client_kind process_run = {"process-run", 0, begin_run, continue_run, nullptr};
@@ -265,11 +342,25 @@ static void record_undo(struct trip *trip, struct assent_bytes branch)
                        (const char *)branch.base);
 }
 
+static const char *cancel_step_call(struct world *w, const struct sim_call *call)
+{
+    struct trip *trips = find_trip(w, "trip0");
+    for (struct trip *trip = trips; trip < trips + TRIPS; trip++) {
+        if (!bytes_equal(call->branch, bytes_of(trip->step_branch)))
+            continue;
+        trip->attempts[STEP_CALL].is_cancelled = true;
+        trip->attempts[STEP_CALL].row = ROW_BARRED;
+    }
+    return "{\"step\":\"done\"}";
+}
+
 const char *client_serve_process(struct world *w, const struct sim_call *call)
 {
     char xid[XID_BYTES];
     if (!bytes_equal(call->url, bytes_of(SERVICE_URL)))
         return nullptr;
+    if (bytes_have_prefix(call->xid, bytes_of("call-")))
+        return cancel_step_call(w, call);
     (void)snprintf(xid, sizeof xid, "%.*s", (int)call->xid.size, (const char *)call->xid.base);
     struct trip *trip = find_trip(w, xid);
     if (bytes_equal(call->op, bytes_of("callback"))) {
@@ -301,7 +392,11 @@ static void send_start(struct client *c)
         client_done(c);
         return;
     }
-    find_trip(c->world, c->xid)->throws = client_random(c, 4) == 0;
+    struct trip *trip = find_trip(c->world, c->xid);
+    trip->attempts[STEP_CALL].position = AT_SECOND_CALL;
+    trip->attempt_count = STEP_CALL + 1;
+    trip->throws = client_random(c, 4) == 0;
+    trip->has_step_call = sm_level(sm) >= LEVEL_FORWARD_PROCESSES && client_random(c, 2) == 0;
     struct fields f = open_command(c, SENT_START, COMMAND_PROCESS_START, PROCESS_START_HAS_UNDO);
     codec_cstr(go_to(&f, PROCESS_START_XID), c->xid);
     codec_cstr(go_to(&f, PROCESS_START_NAME), "trip");
@@ -314,6 +409,7 @@ static void send_start(struct client *c)
 static void send_news(struct client *c)
 {
     const bool cancels = client_random(c, 8) == 0;
+    find_trip(c->world, c->xid)->has_decided |= cancels;
     struct fields f = cancels ? open_command(c, SENT_CANCEL, COMMAND_PROCESS_CANCEL, PROCESS_CANCEL_XID)
                               : open_command(c, SENT_SIGNAL, COMMAND_PROCESS_SIGNAL, PROCESS_SIGNAL_HAS_UNDO);
     codec_cstr(go_to(&f, PROCESS_SIGNAL_XID), c->xid);
@@ -356,6 +452,8 @@ void client_start_processes(struct world *w)
 static const char *find_fault(const struct trip *trip, const struct codec_node *view, bool has_committed)
 {
     uint32_t standing[AT_END] = {};
+    if (!has_committed && !trip->has_decided)
+        return "it was undone without a decision";
     for (const struct attempt *a = trip->attempts; a < trip->attempts + trip->attempt_count; a++) {
         const bool stands = a->has_acted && !a->is_cancelled;
         if (has_committed ? stands != (a->row == ROW_COMMITTED) : stands)

@@ -1,5 +1,6 @@
 /* Processes across a restore.  Each must end.  Unless it has an outcome, each of its calls stands once or is
  * undone, and each signal that the cluster has is used or undone.  No signal of the backup is dropped.
+ * The second call is one of one step, and must keep its id.
  * A third of the seeds lose nothing, and there no outcome excuses a contradiction. */
 #include "restore_process.h"
 
@@ -31,6 +32,11 @@ struct trip {
     uint32_t signal_count, signals_in_backup;
     bool is_undone[SIGNALS_MAX], is_start_undone;
     struct attempt *open; /* its run is within this call */
+    /* Of the call of one step. */
+    enum guard_row row;
+    char id[64]; /* its xid and its branch end with this */
+    bool has_second_id;
+    uint32_t open_attempt; /* 0: its run is not within it */
 };
 
 struct service {
@@ -80,8 +86,61 @@ static void continue_call(struct service *s, struct attempt *a)
                                 a->position + commits, commits ? "committed" : "failed", n);
 }
 
+/* Reads the last result, which is the process. */
+static void begin_step_call(struct service *s, uint32_t trip)
+{
+    struct trip *t = &s->trips[trip];
+    char id[sizeof t->id];
+    const uint32_t round = (uint32_t)sm_uint(&s->w.h, "round");
+    (void)snprintf(id, sizeof id, "%.32s-%d-%u", sm_text(&s->w.h, "startId"), AT_SECOND_CALL, round);
+    if (world_run_command(&s->w, COMMAND_PROCESS_ADVANCE,
+                          "'xid':'p%u','position':%d,'step':{'name':'f','branch':'step-%s','step':'s',"
+                          "'cancelUrl':'http://s/x','payload':%u,'timeoutMs':%u," KEY "}",
+                          trip, AT_SECOND_CALL, id, trip,
+                          s->w.is_healed ? 1000 : 5 + world_draw(&s->w, 60)) != ASSENT_OK)
+        return;
+    t->open_attempt = (uint32_t)sm_uint(&s->w.h, "attempt");
+    t->has_second_id |= t->id[0] != 0 && strcmp(t->id, id) != 0;
+    memcpy(t->id, id, sizeof id);
+}
+
+static void finish_step_call(struct service *s, uint32_t trip)
+{
+    struct trip *t = &s->trips[trip];
+    enum guard_row *row = &t->row;
+    if (*row == ROW_NONE && world_draw(&s->w, 3) != 0)
+        *row = ROW_DONE;
+    if (s->w.is_healed || world_draw(&s->w, 3) != 0)
+        (void)world_run_command(
+            &s->w, COMMAND_PROCESS_ADVANCE,
+            "'xid':'p%u','position':%d,'%s':{'xid':'call-%s','branch':'step-%s','attempt':%u}", trip,
+            AT_SECOND_CALL + (*row == ROW_DONE), *row == ROW_DONE ? "committed" : "failed", t->id, t->id,
+            t->open_attempt);
+    t->open_attempt = 0;
+}
+
+static const char *choose_operation(struct service *s, uint32_t position, bool has_failed)
+{
+    if (!s->w.is_healed && world_draw(&s->w, 10) == 0)
+        return "'stop':{'message':'a typing error'}";
+    if (position == AT_PAYMENT && !has_failed)
+        return "'wait':{'name':'paid','timeoutMs':20}";
+    return has_failed || world_draw(&s->w, 4) == 0 ? "'end':{'failure':'no room'}" : "'end':{}";
+}
+
+static void fail_call(struct service *s, uint32_t trip)
+{
+    if (read_trip(s, trip))
+        (void)world_run_command(&s->w, COMMAND_PROCESS_FAIL_CALL, "'xid':'p%u','position':%u," WHO, trip,
+                                sm_count(&s->w.h, "journal"));
+}
+
 static void run_function(struct service *s, uint32_t trip)
 {
+    if (s->trips[trip].open_attempt > 0) {
+        finish_step_call(s, trip);
+        return;
+    }
     if (s->trips[trip].open != nullptr) {
         continue_call(s, s->trips[trip].open);
         return;
@@ -89,18 +148,23 @@ static void run_function(struct service *s, uint32_t trip)
     if (!read_trip(s, trip))
         return;
     const uint32_t position = sm_count(&s->w.h, "journal");
-    if (position == AT_FIRST_CALL || position == AT_SECOND_CALL)
+    const bool has_failed = world_has_text(&s->w, "journal.0.outcome", "failure") ||
+                            world_has_text(&s->w, "journal.2.outcome", "failure");
+    if (position == AT_FIRST_CALL)
         begin_call(s, trip, position);
+    else if (position == AT_SECOND_CALL && !has_failed)
+        begin_step_call(s, trip);
     else
         (void)world_run_command(&s->w, COMMAND_PROCESS_ADVANCE, "'xid':'p%u','position':%u,%s", trip,
-                                position,
-                                position == AT_PAYMENT      ? "'wait':{'name':'paid','timeoutMs':20}"
-                                : world_draw(&s->w, 4) == 0 ? "'end':{'failure':'no room'}"
-                                                            : "'end':{}");
+                                position, choose_operation(s, position, has_failed));
 }
 
 static enum sm_outcome serve_work(struct service *s, const struct sm_work *work)
 {
+    if (bytes_have_prefix(work->xid, bytes_of("call-"))) {
+        s->trips[work->payload.base[0] - '0'].row = ROW_UNDONE;
+        return SM_OUTCOME_SUCCESS;
+    }
     const uint32_t n = world_parse_number(work->xid);
     if (work->op == SM_OP_QUERY) {
         s->attempts[n].row = s->attempts[n].row == ROW_DONE ? ROW_DONE : ROW_UNDONE;
@@ -125,7 +189,7 @@ static void make_call(struct service *s)
 {
     struct sm_work_cursor cursor = {};
     struct sm_work work;
-    char report[200] = "";
+    char report[300] = "";
     sm_work_begin(s->w.h.sm, &cursor);
     while (report[0] == 0 && sm_work_next(s->w.h.sm, &cursor, INT64_MAX - 1, &work)) {
         if (work.op == SM_OP_CALLBACK || world_draw(&s->w, 3) == 0)
@@ -158,6 +222,8 @@ static void run_events(struct service *s)
         const uint32_t choice = world_draw(&s->w, 50), trip = world_draw(&s->w, TRIPS);
         if (choice == 0)
             (void)world_run_command(&s->w, COMMAND_PROCESS_CANCEL, "'xid':'p%u'", trip);
+        else if (choice == 1)
+            fail_call(s, trip);
         else if (choice < 6)
             send_signal(s, trip);
         else if (choice < 18)
@@ -176,7 +242,8 @@ static void begin_incarnation(struct service *s, unsigned number)
     (void)world_run_command(&s->w, COMMAND_NAMESPACE_CONFIRM, "'all':true");
 }
 
-/* The operator knows nothing, and settles a process in either way. */
+/* The operator knows nothing, and settles a process in either way.  A call of one step that the lost
+ * cluster has cancelled can only be failed. */
 static void finish_trips(struct service *s)
 {
     s->w.is_healed = true;
@@ -185,6 +252,10 @@ static void finish_trips(struct service *s)
         if (read_trip(s, trip) && world_has_text(&s->w, "outcome", "IN_DOUBT"))
             (void)world_run_command(&s->w, COMMAND_TXN_ACT, "'xid':'p%u','act':'settle','decision':'%s'," WHO,
                                     trip, world_draw(&s->w, 2) == 0 ? "continue" : "rollback");
+        else if (world_has_text(&s->w, "status", "SUSPENDED"))
+            (void)world_run_command(&s->w, COMMAND_TXN_ACT, "'xid':'p%u','act':'resume'," WHO, trip);
+        else if (s->trips[trip].row == ROW_UNDONE)
+            fail_call(s, trip);
         for (int i = 0; i < 3; i++) {
             run_function(s, trip);
             make_call(s);
@@ -196,15 +267,14 @@ static void finish_trips(struct service *s)
 /* These two read the last result, which is the process. */
 static bool do_calls_agree(struct service *s, uint32_t trip, bool has_committed)
 {
-    uint32_t steps[AT_END] = {}, rows[AT_END] = {};
+    uint32_t steps = 0, rows = 0;
     for (const struct attempt *a = s->attempts; a < s->attempts + s->attempt_count; a++) {
-        steps[a->position] += a->trip == trip && a->step == ROW_DONE;
-        rows[a->position] += a->trip == trip && a->row == ROW_DONE;
+        steps += a->trip == trip && a->step == ROW_DONE;
+        rows += a->trip == trip && a->row == ROW_DONE;
     }
-    for (uint32_t i = AT_FIRST_CALL; i <= AT_SECOND_CALL; i += AT_SECOND_CALL)
-        if (steps[i] != has_committed || rows[i] > 1 || rows[i] < has_committed)
-            return false;
-    return s->trips[trip].is_start_undone != has_committed;
+    return steps == has_committed && rows <= 1 && rows >= has_committed &&
+           (s->trips[trip].row == ROW_DONE) == has_committed &&
+           s->trips[trip].is_start_undone != has_committed;
 }
 
 static bool do_signals_agree(struct service *s, const struct trip *trip, bool has_committed)
@@ -224,6 +294,8 @@ static const char *check_trip(struct service *s, uint32_t trip, bool is_restored
     if (!read_trip(s, trip) ||
         sm_count(&s->w.h, "signals") < (is_restored ? t->signals_in_backup : t->signal_count))
         return "a process has dropped an accepted signal";
+    if (t->has_second_id)
+        return "a call of one step has had two ids";
     const bool has_committed = world_has_text(&s->w, "status", "COMMITTED");
     if (!has_committed && !world_has_text(&s->w, "status", "ROLLED_BACK"))
         return "a process does not end";
