@@ -1,9 +1,9 @@
 /* The workload "process": its service, and the events that its checker reads.
  *
- * The service follows "Processes" in docs/reference/core-protocol.md.  Its one function calls a
- * transaction, waits briefly for a signal, and calls two more.  Each call has one TCC step.  Depending
- * on the process's id, the second call is refused, and the function throws at its end.  Runs crash and
- * calls fail at random. */
+ * The service follows docs/reference/process-protocol.md.  Its one function calls a transaction, waits
+ * briefly for a signal, and calls two more.  Each call has one TCC step, and the last is a call of one
+ * step.  Depending on the process's id, the second call is refused, and the function gives up at its
+ * end.  Runs crash or stop at a mistake, and calls fail, at random. */
 #ifndef JEPSEN_PROCESS_H
 #define JEPSEN_PROCESS_H
 
@@ -20,7 +20,7 @@ static constexpr char PROCESS_SIGNING_KEY[] =
  *
  *   kind                    number    text
  *   step, confirm, cancel   position  the xid of the attempt, whose step has had this effect
- *   row                     position  the xid of the attempt, whose caller's row has committed
+ *   row                     position  the xid of the attempt, whose deciding row has committed
  *   seen                    position  what the function got: a call's xid or "failure", a signal's
  *                                     value or "timeout"
  *   refund                  a signal  the branch of its undo

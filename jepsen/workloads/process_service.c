@@ -10,6 +10,7 @@
 static constexpr int CALL_TIMEOUT_MS = 2000;
 static constexpr int WAIT_TIMEOUT_MS = 1000;
 static constexpr int REFUSED_POSITION = 2;
+static constexpr int ONE_STEP_POSITION = 3;
 static constexpr uint32_t MISHAP_PERCENT = 2;
 static constexpr uint32_t TROUBLE_PER_THOUSAND = 30;
 
@@ -22,7 +23,7 @@ struct process_service {
     atomic_uint_fast64_t draws;
     /* Under the stub's lock: */
     json_t *rows;      /* branch -> enum row */
-    json_t *callbacks; /* process -> [incarnation, journal] of its last callback */
+    json_t *callbacks; /* process -> [incarnation, body] of its last callback */
     json_t *handled;   /* "process/signal" -> true */
     json_t *events;
 };
@@ -30,13 +31,13 @@ struct process_service {
 struct replay {
     struct process_service *service;
     const char *xid, *incarnation;
-    const json_t *journal;
+    const json_t *body, *journal;
     int position;
     json_t *committed; /* owned: concludes the previous call with the next request; may be null */
 };
 
 struct attempt {
-    char xid[40], caller[32], step[32];
+    char xid[64], caller[32], step[64];
 };
 
 /* Never repeats a number, since each step of SplitMix64 can be reversed. */
@@ -187,6 +188,51 @@ static bool run_call(struct replay *p)
     return !draw_mishap(s);
 }
 
+/* False if the row was barred.  An earlier attempt may have committed it. */
+static bool commit_one_step(struct replay *p, const struct attempt *a)
+{
+    stub_lock(p->service->stub);
+    const enum row before = put_row(p->service, a->step, ROW_COMMITTED);
+    if (before == ROW_ABSENT) {
+        add_event(p->service, p->xid, "step", p->position, a->xid);
+        add_event(p->service, p->xid, "row", p->position, a->xid);
+    }
+    stub_unlock(p->service->stub);
+    return before <= ROW_CONFIRMED;
+}
+
+/* False if the run stops, or crashes. */
+static bool run_step_call(struct replay *p)
+{
+    struct process_service *s = p->service;
+    const char *url = stub_base(s->stub);
+    const bool is_first = (size_t)p->position == json_array_size(p->journal);
+    struct attempt a;
+    snprintf(a.step, sizeof a.step, "step-%s-%d-%d", read_text(p->body, "startId"), p->position,
+             is_first ? (int)json_integer_value(json_object_get(p->body, "round")) : 0);
+    json_t *data = advance(p, "step",
+                           json_pack("{s:s,s:s,s:s,s:s,s:s,s:s,s:{s:s,s:i},s:i}", "name", "order", "branch",
+                                     a.step, "step", "hold", "cancelUrl", url, "confirmUrl", url,
+                                     "signingKey", PROCESS_SIGNING_KEY, "payload", "process", p->xid,
+                                     "position", p->position, "timeoutMs", CALL_TIMEOUT_MS));
+    if (data == nullptr)
+        return false;
+    snprintf(a.xid, sizeof a.xid, "%s", read_text(data, "callXid"));
+    const json_int_t attempt = json_integer_value(json_object_get(data, "attempt"));
+    json_decref(data);
+    if (draw_mishap(s))
+        return false;
+    if (draw_mishap(s) || !commit_one_step(p, &a)) {
+        json_decref(advance(p, "failed",
+                            json_pack("{s:s,s:s,s:I,s:s,s:s}", "xid", a.xid, "branch", a.step, "attempt",
+                                      attempt, "message", "the step has failed", "failedBranch", a.step)));
+        return false;
+    }
+    p->committed =
+        json_pack("{s:s,s:s,s:I,s:s}", "xid", a.xid, "branch", a.step, "attempt", attempt, "result", a.xid);
+    return !draw_mishap(s);
+}
+
 static bool run_wait(struct replay *p)
 {
     json_t *data = advance(
@@ -199,20 +245,33 @@ static bool run_wait(struct replay *p)
     return is_over;
 }
 
-/* `callback` is [incarnation, journal]. */
+/* False if the run stops. */
+static bool run_operation(struct replay *p)
+{
+    if (draw_mishap(p->service)) {
+        json_decref(advance(p, "stop", json_pack("{s:s}", "message", "the code has a mistake")));
+        return false;
+    }
+    if (p->position == PROCESS_WAIT_POSITION)
+        return run_wait(p);
+    return p->position == ONE_STEP_POSITION ? run_step_call(p) : run_call(p);
+}
+
+/* `callback` is [incarnation, body]. */
 static void run_function(struct process_service *s, const char *xid, const json_t *callback)
 {
     struct replay p = {.service = s,
                        .xid = xid,
                        .incarnation = json_string_value(json_array_get(callback, 0)),
-                       .journal = json_array_get(callback, 1)};
+                       .body = json_array_get(callback, 1),
+                       .journal = json_object_get(json_array_get(callback, 1), "journal")};
     bool goes_on = true;
     for (; goes_on && p.position < PROCESS_POSITIONS; p.position++) {
         const json_t *entry = json_array_get(p.journal, (size_t)p.position);
         if (entry != nullptr)
             give_outcome(&p, entry);
         else
-            goes_on = p.position == PROCESS_WAIT_POSITION ? run_wait(&p) : run_call(&p);
+            goes_on = run_operation(&p);
     }
     if (goes_on)
         json_decref(
@@ -275,9 +334,9 @@ static unsigned serve_callback(void *user, const struct stub_call *c)
     snprintf(c->response, STUB_RESPONSE_MAX, "{\"step\":\"done\"}");
     stub_lock(s->stub);
     if (is_run)
-        json_object_set_new(s->callbacks, c->xid,
-                            json_pack("[s,o]", stub_header(c->request, "Assent-Incarnation"),
-                                      json_deep_copy(json_object_get(c->body, "journal"))));
+        json_object_set_new(
+            s->callbacks, c->xid,
+            json_pack("[s,o]", stub_header(c->request, "Assent-Incarnation"), json_deep_copy(c->body)));
     else if (strcmp(c->op, "query") == 0)
         status = answer_query(s, c);
     else if (strcmp(c->op, "compensate") == 0)
