@@ -236,16 +236,13 @@ static void set_saga(struct fields *saga, struct arguments *arguments, const str
     set_trace(saga, TRACESTATE_AT(SAGA_SUBMIT_OPTIONS), headers);
 }
 
-/* The fields of common/codec/commands/outbox_row.h, which begin at `at`. */
-static void set_origin(struct fields *f, uint32_t at, const struct assent_bytes *cells, bool may_have_run)
+static void set_creation_time(struct fields *f, uint32_t field, const struct assent_bytes *cells)
 {
     const char *created = (const char *)cells[OUTBOX_CREATED_US].base;
     const long long created_us = created != NULL ? strtoll(created, NULL, 10) : 0;
-    const size_t begin = open_value(f, at + OF_ROW_CREATED_US);
+    const size_t begin = open_value(f, field);
     codec_uint(&f->values, created_us > 0 ? (uint64_t)created_us : 0);
-    close_value(f, at + OF_ROW_CREATED_US, begin);
-    if (may_have_run)
-        set_true(f, at + OF_ROW_MAY_HAVE_RUN);
+    close_value(f, field, begin);
 }
 
 static bool is_empty_object(struct assent_bytes column)
@@ -306,7 +303,7 @@ static void write_command(struct node *node, const struct sm_outbox *outbox, con
                           struct assent_bytes after, bool may_have_run, struct codec_writer *out, char *why)
 {
     const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(outbox->ns)};
-    const uint32_t type = choose_command(cells[OUTBOX_URL]);
+    const uint32_t type = choose_command(cells[OUTBOX_URL]), level = upgrade_level(&node->upgrade);
     const bool is_saga = type == COMMAND_SAGA_SUBMIT, is_message = type == COMMAND_MESSAGE_SUBMIT;
     struct arguments *arguments = &node->http_requests->arguments;
     struct row_headers headers = split_headers(cells[OUTBOX_HEADERS]);
@@ -323,10 +320,14 @@ static void write_command(struct node *node, const struct sm_outbox *outbox, con
         set_text(&f, TXN_BEGIN_XID, cells[OUTBOX_XID]);
     if (is_message)
         set_text(&f, MESSAGE_OF_ROW, bytes_of(outbox->resource));
+    if (is_message && level >= LEVEL_EXACT_REPETITIONS)
+        set_creation_time(&f, MESSAGE_SUBMIT_ROW_CREATED_US, cells);
     if (is_saga || type == COMMAND_PROCESS_START) {
         const uint32_t at = is_saga ? SAGA_SUBMIT_OF_ROW : PROCESS_START_OF_ROW;
         set_text(&f, at + OF_ROW_RESOURCE, bytes_of(outbox->resource));
-        set_origin(&f, at, cells, may_have_run);
+        set_creation_time(&f, at + OF_ROW_CREATED_US, cells);
+        if (may_have_run)
+            set_true(&f, at + OF_ROW_MAY_HAVE_RUN);
     }
     command_begin(out, type, &session, f.n);
     write_values(&f, out);

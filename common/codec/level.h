@@ -139,8 +139,7 @@ enum {
     LEVEL_CARRIED_CLAIMS = 31,       /* a registration takes the ids of the requests that have led to it */
     LEVEL_CHECKED_COMMITS = 31,      /* a caller's commit is flagged if it contradicts what is stored */
     LEVEL_EXACT_REPETITIONS = 31,    /* a repetition has the same source or content, and no rollback */
-    LEVEL_ROW_INCARNATIONS = 31,     /* a saga or process that a row starts has an incarnation */
-    LEVEL_PARKED_UNDOS = 31,         /* a compensation's message that is parked flags its transaction */
+    LEVEL_ROW_INCARNATIONS = 31,     /* a saga that an outbox row starts has an incarnation */
     LEVEL_DEVELOPMENT_AGES = 31,     /* a development node has the usual retention, and takes any xid */
     LEVEL_PATIENT_QUERIES = 31,      /* a caller's query counts at any age, and its URL can be corrected */
     LEVEL_NO_DELAY_PLUGIN = 31,      /* a message to RabbitMQ cannot have a delay in x-delay */

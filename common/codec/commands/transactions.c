@@ -227,6 +227,8 @@ static const struct field message_submit_fields[] = {
     [MESSAGE_DATABASE_LOCATION] = BOOL("unused", FIELD_INTERNAL),
     [MESSAGE_APPLICATION] = APPLICATION,
     [MESSAGE_SUBMIT_SIGNING_KEY] = SENDER_KEY,
+    [MESSAGE_SUBMIT_ROW_CREATED_US] =
+        UINT("rowCreatedUs", FIELD_INTERNAL | SINCE(LEVEL_EXACT_REPETITIONS), INT64_MAX),
     END,
 };
 static const struct field outbox_register_fields[] = {

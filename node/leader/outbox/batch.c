@@ -16,6 +16,10 @@
 #include "node/replica/context.h"
 #include "statemachine/discards.h"
 
+static const char AMBIGUOUS_ERROR[] =
+    "a compensation has sent a message to another destination than its step, whose message was discarded; "
+    "it is parked, because it was declared neither independent nor a revocation";
+
 struct entry {
     struct proposal proposal;
     struct relay_table *table;
@@ -23,6 +27,7 @@ struct entry {
     uint64_t key_hash;
     bool leads;        /* it is proposed and new, so that the next row of its key may name it */
     bool is_discarded; /* what is proposed is only the record of that */
+    bool is_ambiguous; /* what is proposed is the flag of its parent, after which it is parked */
     /* Of a row that starts a saga or a process. */
     bool is_start;
     bool may_have_run;  /* see sm_outbox_may_have_run() */
@@ -102,7 +107,9 @@ static void on_applied(struct proposal *p, int status, struct assent_bytes bytes
     struct node *node = t->relay->node;
     if (status == ASSENT_OK && !result_decode(&node->answers, bytes, &result))
         result = (struct result){.code = ASSENT_PROTOCOL};
-    if (result.code == ASSENT_OK) {
+    if (result.code == ASSENT_OK && entry->is_ambiguous) {
+        park_row(t, entry, AMBIGUOUS_ERROR);
+    } else if (result.code == ASSENT_OK) {
         t->relay->submitted += codec_as_bool(codec_get(result.data, "created"));
         (void)round_add_change(t, entry->xid, OUTBOX_READY,
                                entry->is_discarded ? OUTBOX_DELETED : OUTBOX_SUBMITTED);
@@ -156,6 +163,31 @@ static const struct entry *find_before(const struct relay_batch *batch, const st
     return NULL;
 }
 
+/* The compensation's row may be a revocation, which must not leave, or an order, which must. */
+static void flag_parent(struct relay_table *t, struct entry *entry, const struct sm_discard *row,
+                        struct codec_writer *command)
+{
+    const struct command_session session = {.kind = SESSION_NONE, .ns = row->ns};
+    codec_writer_reset(command);
+    command_begin(command, COMMAND_TXN_ROLLBACK, &session, TXN_ROLLBACK_OUTCOME + 1);
+    codec_text(command, row->parent);
+    codec_cstr(command, AMBIGUOUS_ERROR);
+    for (uint32_t field = TXN_ROLLBACK_REASON + 1; field < TXN_ROLLBACK_OUTCOME; field++)
+        codec_nil(command);
+    codec_cstr(command, "UNVERIFIED");
+    entry->is_ambiguous = true;
+    (void)propose_command(t, entry, command, ASSENT_OK, "");
+}
+
+static void drop_row(struct relay_table *t, struct entry *entry, const struct sm_discard *row,
+                     struct codec_writer *command)
+{
+    if (bytes_have_prefix(row->branch, bytes_of(SM_PARK_PREFIX)))
+        flag_parent(t, entry, row, command);
+    else
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+}
+
 /* The row's parent has rolled back.  False: it is a compensation's, and must be delivered (discards.h). */
 static bool discard_row(struct relay_table *t, struct entry *entry, const struct assent_bytes *cells,
                         const struct entry *before, struct codec_writer *command)
@@ -164,7 +196,7 @@ static bool discard_row(struct relay_table *t, struct entry *entry, const struct
     const struct sm_discard row = {bytes_of(t->table.stored.ns), cells[OUTBOX_KEY], cells[OUTBOX_PARENT],
                                    cells[OUTBOX_PARENT_BRANCH]};
     if (row.key.size == 0 || row.branch.size == 0) {
-        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+        drop_row(t, entry, &row, command);
     } else if (before != NULL) {
         t->more = true; /* it stays ready until the state has that row */
     } else if (!sm_discard_is_undo(&row)) {
@@ -174,7 +206,7 @@ static bool discard_row(struct relay_table *t, struct entry *entry, const struct
         (void)propose_command(t, entry, command, ASSENT_OK, "");
     } else if (sm_discard_has_step(node->sm, &row)) {
         t->doubts = true; /* a later leader may have submitted a row of the key */
-        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+        drop_row(t, entry, &row, command);
     } else {
         return false;
     }

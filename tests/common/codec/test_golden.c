@@ -204,6 +204,7 @@ static const struct {
     {COMMAND_MESSAGE_SUBMIT, "{'xid':'x','orderingKey':'k'}"},
     {COMMAND_MESSAGE_SUBMIT, "{'steps':[{'payloadBase64':'AA==','keyBase64':'AQ==','tombstone':true}]}"},
     {COMMAND_MESSAGE_SUBMIT, "{'xid':'x','ofRow':'shop','after':'w','application':'a'}"},
+    {COMMAND_MESSAGE_SUBMIT, "{'xid':'x','ofRow':'shop','rowCreatedUs':7}"},
     {COMMAND_MESSAGE_SUBMIT, "{'signingKey':'k'}"},
     {COMMAND_WORKFLOW_PREPARE,
      "{'xid':'x','name':'n','callbackUrl':'http://h/w','data':{'a':1}," OPTIONS "}"},
