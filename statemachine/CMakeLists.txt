@@ -100,6 +100,7 @@ add_library(assent_statemachine STATIC
     transactions/business/business_query.c
     transactions/business/database_use.c
     transactions/call/kind.c
+    transactions/caller/claims.c
     transactions/caller/delegate.c
     transactions/caller/kind.c
     transactions/caller/step.c
@@ -147,6 +148,7 @@ add_library(assent_statemachine STATIC
     transactions/process/signal.c
     transactions/process/start.c
     transactions/process/view.c
+    transactions/repetition.c
     transactions/report.c
     transactions/resting.c
     transactions/result.c

@@ -18,6 +18,8 @@
 
 /* A compensation's row has the `parent` of its step's, and this before the same `parent_branch`. */
 #define SM_UNDO_PREFIX "!undo:"
+/* In its place if the row goes to another destination than the step's.  It is parked, and never discarded. */
+#define SM_PARK_PREFIX "!park:"
 
 /* A row with an ordering key whose parent has rolled back.  Borrowed. */
 struct sm_discard {

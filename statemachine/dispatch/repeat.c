@@ -34,12 +34,18 @@ uint64_t repeat_take_prefix(struct assent_bytes *command)
 static bool differs_from_transaction(struct apply *a, struct repeat_original *original)
 {
     static bool (*const comparisons[COMMAND_NR])(struct apply *, struct assent_bytes, const struct txn *) = {
-        [COMMAND_TXN_BEGIN] = txn_begin_differs,       [COMMAND_TXN_BRANCH] = txn_branch_differs,
-        [COMMAND_SAGA_SUBMIT] = saga_submit_differs,   [COMMAND_WORKFLOW_PREPARE] = workflow_prepare_differs,
-        [COMMAND_MESSAGE_PREPARE] = message_differs,   [COMMAND_MESSAGE_SUBMIT] = message_differs,
+        [COMMAND_TXN_BEGIN] = txn_begin_differs,
+        [COMMAND_TXN_BRANCH] = txn_branch_differs,
+        [COMMAND_SAGA_SUBMIT] = saga_submit_differs,
+        [COMMAND_BRANCH_ACKNOWLEDGE] = acknowledgement_differs,
+        [COMMAND_MESSAGE_PREPARE] = message_differs,
+        [COMMAND_MESSAGE_SUBMIT] = message_differs,
+        [COMMAND_WORKFLOW_PREPARE] = workflow_prepare_differs,
         [COMMAND_WORKFLOW_END] = workflow_end_differs,
+        [COMMAND_PROCESS_START] = process_start_differs,
     };
-    static_assert((int)TXN_BRANCH_XID == (int)TXN_BEGIN_XID && (int)WORKFLOW_END_XID == (int)TXN_BEGIN_XID,
+    static_assert((int)TXN_BRANCH_XID == (int)TXN_BEGIN_XID && (int)WORKFLOW_END_XID == (int)TXN_BEGIN_XID &&
+                      (int)ACKNOWLEDGE_XID == (int)TXN_BEGIN_XID && (int)PROCESS_START_XID == (int)TXN_BEGIN_XID,
                   "the xid has one position in these commands");
     const struct assent_bytes xid = arg_bytes(a->command, TXN_BEGIN_XID);
     struct txn there;

@@ -4,6 +4,7 @@
  *   BRANCHES  xid 0 PLAN ordinal       what to call, written once at registration
  *   BRANCHES  xid 0 PROGRESS ordinal   attempts, outcome and history; absent until the first report
  *   BRANCHES  xid 0 NAME name          -> ordinal
+ *   BRANCHES  xid 0 NAME note name     -> a number: enum branch_note
  *   BRANCHES  xid 0 EDGES ordinal      of a concurrent saga: steps before it, steps after it
  *   BRANCHES  xid 0 RESULT ordinal     the response to its action or try (result.h)
  *
@@ -126,7 +127,17 @@ void branch_headers_put(struct store_txn *store, struct assent_bytes xid, const 
 /* False: no branch of that name. */
 bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
                  uint32_t *ordinal);
-/* The same, with its plan. */
+/* A note is a number under a name, which need not be that of a branch.  It stays as long as the names do.
+ * These numbers are stored and never reused; as control characters, they begin no name. */
+enum branch_note {
+    BRANCH_NOTE_CLAIM = 1, /* the hash of the token that has taken this id of a request */
+    BRANCH_NOTE_RESULT = 2 /* the hash of the acknowledged result of a step that does not keep it */
+};
+bool branch_find_note(struct store_txn *store, struct assent_bytes xid, enum branch_note note,
+                      struct assent_bytes name, uint32_t *value);
+void branch_put_note(struct store_txn *store, struct assent_bytes xid, enum branch_note note,
+                     struct assent_bytes name, uint32_t value);
+/* As branch_find(), with its plan. */
 bool branch_load(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
                  uint32_t *ordinal, struct branch_plan *plan);
 /* The same, with the head of its plan. */

@@ -564,6 +564,40 @@ bool branch_load_head(struct store_txn *store, struct assent_bytes xid, struct a
            (find_by_name(store, xid, name, ordinal) && branch_plan_load_head(store, xid, *ordinal, plan));
 }
 
+static struct assent_bytes make_note_name(struct store_key *k, enum branch_note note,
+                                          struct assent_bytes name)
+{
+    key_init(k);
+    key_u8(k, (uint8_t)note);
+    key_tail(k, name);
+    return key_bytes(k);
+}
+
+static void put_by_name(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
+                        uint32_t value)
+{
+    uint8_t room[sizeof value];
+    struct row_writer w = {room, 0, sizeof(room)};
+    struct store_key k;
+    row_put_u32(&w, value);
+    name_key(&k, xid, name);
+    usage_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
+}
+
+bool branch_find_note(struct store_txn *store, struct assent_bytes xid, enum branch_note note,
+                      struct assent_bytes name, uint32_t *value)
+{
+    struct store_key k;
+    return find_by_name(store, xid, make_note_name(&k, note, name), value);
+}
+
+void branch_put_note(struct store_txn *store, struct assent_bytes xid, enum branch_note note,
+                     struct assent_bytes name, uint32_t value)
+{
+    struct store_key k;
+    put_by_name(store, xid, make_note_name(&k, note, name), value);
+}
+
 bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name,
                  uint32_t *ordinal)
 {
@@ -621,14 +655,8 @@ void branch_add(struct apply *a, struct assent_bytes xid, struct txn *t, const s
     if (database_has(plan))
         txn_index_incarnation(a->txn, xid, t);
     uint32_t place;
-    if (a->level < LEVEL_FEWER_ROWS || !branch_parse_default_name(plan->name, &place) || place != ordinal) {
-        uint8_t room[4];
-        struct row_writer w = {room, 0, sizeof(room)};
-        row_put_u32(&w, ordinal);
-        struct store_key k;
-        name_key(&k, xid, plan->name);
-        usage_put(a->txn, STORE_BRANCHES, key_bytes(&k), row_written(&w));
-    }
+    if (a->level < LEVEL_FEWER_ROWS || !branch_parse_default_name(plan->name, &place) || place != ordinal)
+        put_by_name(a->txn, xid, plan->name, ordinal);
     t->keeps_results = t->keeps_results || plan->keep_result;
     if (plan->url[plan->forward].size > 0)
         t->confirmable++;

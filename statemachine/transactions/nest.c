@@ -374,22 +374,25 @@ static void turn_children(struct apply *a, struct assent_bytes xid, struct txn *
         go_on(a, xid, t);
 }
 
-struct store_key nest_roll_back_undecided(struct apply *a, struct assent_bytes xid, const struct txn *t)
+struct nest_losses nest_roll_back_undecided(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     uint32_t n;
-    struct store_key undone = {.size = 0}, *list = nest_list_children(a->txn, xid, t, &n);
+    struct nest_losses losses = {};
+    struct store_key *list = nest_list_children(a->txn, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
         struct txn child;
         if (!txn_load(a->txn, key_bytes(&list[i]), &child))
             continue;
-        if (is_undecided(&child))
+        if (is_undecided(&child)) {
             txn_back(a, key_bytes(&list[i]), &child,
                      bytes_of("the transaction around it committed without its vote"));
+            losses.undecided = list[i];
+        }
         if (child.steps && (txn_stands(&child) == TXN_ROLLING_BACK || child.status == TXN_ROLLED_BACK))
-            undone = list[i];
+            losses.undone = list[i];
     }
     free(list);
-    return undone;
+    return losses;
 }
 
 /* The parent counts a child that moved. */

@@ -71,9 +71,13 @@ void nest_moved(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* Everything that follows from what moved. */
 void nest_settle(struct apply *a);
 
-/* Roll back its undecided children before a commit that cannot be refused.  Gives the xid of a child that ran
- * steps and has rolled back, now or earlier; empty: there is none. */
-struct store_key nest_roll_back_undecided(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* The xids of children whose work a commit does not cover; empty: there is none. */
+struct nest_losses {
+    struct store_key undecided; /* it has been rolled back now */
+    struct store_key undone;    /* it ran steps and has rolled back, now or earlier */
+};
+/* Roll back its undecided children before a commit that cannot be refused. */
+struct nest_losses nest_roll_back_undecided(struct apply *a, struct assent_bytes xid, const struct txn *t);
 
 /* Its children, up to `max`, in order of xid. */
 uint32_t nest_children(struct store_txn *store, struct assent_bytes xid, struct store_key *out, uint32_t max);

@@ -88,3 +88,32 @@ void on_demand_begin(struct apply *a, struct assent_bytes xid, const struct txn 
     }
     txn_save(a, xid, &t);
 }
+
+/* Only a transaction that has begun is concluded, so the caller's clock gets a margin.  A rollback also follows
+ * a step that has never arrived. */
+static bool may_be_lost(const struct apply *a, struct assent_bytes xid, enum txn_status decision)
+{
+    const int64_t drawn_us = read_drawn_us(xid), restored_us = restores_estimate_latest_wall_us(a);
+    if (a->level < LEVEL_CHECKED_COMMITS || restores_find_latest_us(a->txn) == 0)
+        return false;
+    return drawn_us < restored_us + (decision == TXN_COMMITTING ? AGE_US_MIN : -SECOND_US);
+}
+
+int on_demand_record_loss(struct apply *a, struct assent_bytes xid, enum txn_status decision)
+{
+    if (!may_be_lost(a, xid, decision))
+        return txn_not_found(a, xid);
+    struct txn t = {.status = TXN_ACTIVE,
+                    .mode = TXN_MODE_TCC,
+                    .created_us = a->now_us,
+                    .retry = retry_default,
+                    .incarnation = incarnation_make(a->names.draw, a->token),
+                    .steps = true,
+                    .asked = decision == TXN_ROLLING_BACK};
+    txn_save(a, xid, &t);
+    txn_flag(a, xid, &t, TXN_OUTCOME_UNVERIFIED,
+             bytes_of("a restore may have lost its steps, which are then neither confirmed nor compensated"));
+    txn_decide(a, xid, &t, decision);
+    txn_save(a, xid, &t);
+    return txn_answer(a, xid, &t);
+}

@@ -23,5 +23,8 @@ int on_demand_check(struct apply *a, struct assent_bytes xid);
 /* Begin it after that check.  A prepared id tells incarnations apart by the command that has chosen them, so
  * it gets none if the command gives one to `child`, which may be NULL. */
 void on_demand_begin(struct apply *a, struct assent_bytes xid, const struct txn *child);
+/* Respond to a caller that reports the end, COMMITTING or ROLLING_BACK, of a transaction that does not exist.
+ * If a restore may have lost it, an UNVERIFIED record without steps takes its place. */
+int on_demand_record_loss(struct apply *a, struct assent_bytes xid, enum txn_status decision);
 
 #endif /* STATEMACHINE_ON_DEMAND_H */

@@ -34,6 +34,7 @@
 #include "statemachine/transactions/history.h"
 #include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/resting.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
@@ -453,7 +454,9 @@ int txn_rollback(struct apply *a)
     if (rv != ASSENT_OK)
         return rv;
     if (!txn_load(a->txn, xid, &t))
-        return txn_not_found(a, xid);
+        return arg_present(a->command, TXN_ROLLBACK_CALLER_BRANCH)
+                   ? on_demand_record_loss(a, xid, TXN_ROLLING_BACK)
+                   : txn_not_found(a, xid);
     if (t.outcome == TXN_OUTCOME_IN_DOUBT)
         return txn_decided(a, &t);
     if (arg_bool(a->command, TXN_ROLLBACK_OVER, false) && seata_ended(a, xid, &t, TXN_ROLLING_BACK))

@@ -31,6 +31,8 @@ bool txn_begin_differs(struct apply *a, struct assent_bytes xid, const struct tx
 bool txn_branch_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool saga_submit_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool message_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool process_start_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool acknowledgement_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool workflow_prepare_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool workflow_end_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 /* Write the first branches of a new transaction, its custom data and its deadline.  Does not

@@ -8,6 +8,7 @@
 #include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_incarnation.h"
 
@@ -208,16 +209,37 @@ void delegate_decide_rollback(struct apply *a, struct assent_bytes xid, struct t
     txn_save(a, xid, t);
 }
 
-static void flag_undone_steps(struct apply *a, struct assent_bytes xid, struct txn *t,
-                              struct assent_bytes child)
+/* Flag a commit because of the step or nested transaction `name`. */
+static void flag_commit(struct apply *a, struct assent_bytes xid, struct txn *t, const char *kind,
+                        struct assent_bytes name, const char *fate)
 {
-    char error[ASSENT_XID_BYTES_MAX + 128];
-    const struct assent_bytes name = scoped_name(child, NULL);
-    (void)snprintf(error, sizeof error,
-                   "the caller's local transaction has committed, but the nested transaction %.*s ran steps "
-                   "and rolled back",
-                   (int)name.size, (const char *)name.base);
+    char error[ASSENT_XID_BYTES_MAX + 160];
+    (void)snprintf(error, sizeof error, "the caller's local transaction has committed, but the %s %.*s %s", kind,
+                   (int)name.size, (const char *)name.base, fate);
     txn_flag(a, xid, t, TXN_OUTCOME_HEURISTIC, bytes_of(error));
+}
+
+static void flag_losses(struct apply *a, struct assent_bytes xid, struct txn *t, const struct nest_losses *losses)
+{
+    if (losses->undone.size > 0)
+        flag_commit(a, xid, t, "nested transaction", scoped_name(key_bytes(&losses->undone), NULL),
+                    "ran steps and rolled back");
+    else if (losses->undecided.size > 0 && a->level >= LEVEL_CHECKED_COMMITS)
+        flag_commit(a, xid, t, "nested transaction", scoped_name(key_bytes(&losses->undecided), NULL),
+                    "was undecided, and rolls back");
+}
+
+static void flag_failed_step(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    struct branch_plan plan;
+    struct branch_progress progress;
+    for (uint32_t i = 0; i < t->branches; i++) {
+        (void)branch_progress_read(a->txn, xid, i, &progress);
+        if (progress.history.has_failed && branch_plan_load_head(a->txn, xid, i, &plan)) {
+            flag_commit(a, xid, t, "step", plan.step.size > 0 ? plan.step : plan.name, "has failed");
+            return;
+        }
+    }
 }
 
 /* Does not save. */
@@ -235,7 +257,9 @@ static void cast_vote(struct apply *a, struct assent_bytes xid, struct txn *t)
 
 void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    struct store_key undone = {.size = 0};
+    struct nest_losses losses = {};
+    /* Only a request to roll back stores the failure of a step. */
+    const bool may_have_failed = t->two_phase.wants_rollback && a->level >= LEVEL_CHECKED_COMMITS;
     if (t->two_phase.wants_rollback) {
         t->two_phase.wants_rollback = t->asked = false;
         t->reason.size = 0;
@@ -245,7 +269,7 @@ void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn
     t->two_phase.concluded = t->status == TXN_SUSPENDED || (t->restored && t->open_children > 0);
     if (!t->two_phase.concluded) {
         if (a->level >= LEVEL_ANNOUNCED_QUERIES)
-            undone = nest_roll_back_undecided(a, xid, t);
+            losses = nest_roll_back_undecided(a, xid, t);
         if (t->process.is_call && nest_inside(a->txn, t))
             cast_vote(a, xid, t);
         else
@@ -256,8 +280,9 @@ void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn
         txn_whole_due(a, xid, t, SM_OP_QUERY, 0);
     }
     txn_save(a, xid, t);
-    if (undone.size > 0)
-        flag_undone_steps(a, xid, t, key_bytes(&undone));
+    if (may_have_failed)
+        flag_failed_step(a, xid, t);
+    flag_losses(a, xid, t, &losses);
 }
 
 /* It no longer knows its caller's row, but it would not have shrunk had anything else decided it. */
@@ -267,15 +292,34 @@ static int conclude_shrunk(struct apply *a, struct assent_bytes xid, const struc
     return agrees && a->level >= LEVEL_ANNOUNCED_QUERIES ? txn_answer(a, xid, t) : txn_decided(a, t);
 }
 
+/* Its caller has only claimed requests that showed no step, and has written no row. */
+static bool has_only_claims(const struct txn *t)
+{
+    return t->steps && !t->two_phase.delegated && t->parent.size == 0 && t->children == 0 &&
+           t->confirmable + t->cancellable == 0;
+}
+
+/* Nothing depends on its end, so a timeout that has come first contradicts nobody. */
+static int conclude_claims(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->status == TXN_ACTIVE && t->outcome != TXN_OUTCOME_IN_DOUBT) {
+        txn_decide(a, xid, t, TXN_COMMITTING);
+        txn_save(a, xid, t);
+    }
+    return txn_answer(a, xid, t);
+}
+
 int txn_conclude(struct apply *a)
 {
     const struct assent_bytes xid = arg_bytes(a->command, TXN_CONCLUDE_XID);
     const bool has_committed = arg_bool(a->command, TXN_CONCLUDE_COMMITTED, false);
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
-        return txn_not_found(a, xid);
+        return has_committed ? on_demand_record_loss(a, xid, TXN_COMMITTING) : txn_not_found(a, xid);
     if (t.shrunk)
         return conclude_shrunk(a, xid, &t, has_committed);
+    if (has_committed && a->level >= LEVEL_CHECKED_COMMITS && has_only_claims(&t))
+        return conclude_claims(a, xid, &t);
     if (!delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_CONCLUDE_BRANCH)))
         return refuse(a, ASSENT_CONFLICT, "the decision was not delegated to that branch");
     if (t.process.is_call)

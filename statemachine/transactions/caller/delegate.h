@@ -16,9 +16,12 @@
  * timeout, another client, an operator and a nested transaction all reach txn_back(), which only makes the
  * query due.  In PREPARING the transaction has no timer and takes no further work.
  *
- * A commit rolls back the nested transactions that are undecided.  It is HEURISTIC if one that ran steps has
- * rolled back.  The commit waits while the transaction is suspended.  After a restore it also waits for
- * undecided nested transactions, whose votes may have been lost.
+ * A commit rolls back the nested transactions that are undecided.  It is HEURISTIC if there is one, if one
+ * that ran steps has rolled back, or if a step is known to have failed.  The commit waits while the
+ * transaction is suspended.  After a restore it also waits for undecided nested transactions, whose votes may
+ * have been lost.
+ *
+ * A transaction that has nothing but claims (claims.h) has no query, and any conclusion commits it.
  *
  * The call of a process only votes where another transaction would commit, and is then no longer open.  A
  * call of one step has no query: it rolls back at once, since its cancel bars the row or undoes its work.

@@ -2,6 +2,7 @@
 #include "statemachine/transactions/caller/step.h"
 
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/caller/claims.h"
 #include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
@@ -130,8 +131,11 @@ int txn_step(struct apply *a)
     struct step_path path = {.n = 0};
     struct txn owner;
     struct txn_callback query;
+    struct claims claims;
     uint32_t ordinal;
     int rv = parse_plan(a, &plan);
+    if (rv == ASSENT_OK)
+        rv = claims_parse(a, &claims);
     if (rv == ASSENT_OK)
         rv = delegate_parse_announcement(a, &query);
     const struct assent_bytes unbegun = on_demand_find_xid(a);
@@ -147,8 +151,10 @@ int txn_step(struct apply *a)
                       (const char *)plan.name.base);
     if (owner.branches == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
-    if ((rv = delegate_announce_query(a, xid, &owner, &query)) != ASSENT_OK)
+    if ((rv = claims_check(a, xid, plan.name, &claims)) != ASSENT_OK ||
+        (rv = delegate_announce_query(a, xid, &owner, &query)) != ASSENT_OK)
         return rv;
+    claims_store(a, xid, &claims);
     mark_path(a, &path);
     owner.steps = true;
     if (a->level >= LEVEL_ORDERED_CONFIRMS && owner.order == TXN_PARALLEL && !owner.orders_confirms &&

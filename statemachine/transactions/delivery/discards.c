@@ -57,7 +57,9 @@ static struct record load_record(struct store_txn *store, const struct store_key
 
 bool sm_discard_is_undo(const struct sm_discard *row)
 {
-    return bytes_have_prefix(row->branch, bytes_of(SM_UNDO_PREFIX));
+    static_assert(sizeof SM_PARK_PREFIX == sizeof SM_UNDO_PREFIX, "hash_step() removes either");
+    return bytes_have_prefix(row->branch, bytes_of(SM_UNDO_PREFIX)) ||
+           bytes_have_prefix(row->branch, bytes_of(SM_PARK_PREFIX));
 }
 
 void sm_discard_write_command(const struct sm_discard *row, struct codec_writer *out)

@@ -51,16 +51,25 @@ static bool may_be_of_row(const struct apply *a, const struct txn *there, uint32
            inserted_us <= wall_of(a->wall, there->created_us) + CLOCK_SKEW_US;
 }
 
-int outbox_repeat_start(struct apply *a, struct assent_bytes xid, const struct txn *there, uint32_t at,
+bool outbox_is_same_row(const struct apply *a, struct assent_bytes xid, const struct txn *there, uint32_t at,
                         bool has_same_content)
 {
     struct store_key id;
-    const struct assent_bytes stored = txn_callback_load(a->txn, xid).row_id, name = scoped_name(xid, NULL);
-    if (stored.size > 0 ? bytes_equal(stored, make_row_id(&id, a, at))
-                        : has_same_content && may_be_of_row(a, there, at))
-        return txn_answer_begin(a, xid, there, false);
-    return refuse(a, ASSENT_EXISTS, "%.*s is the xid of an earlier transaction, which is %s", (int)name.size,
-                  (const char *)name.base, txn_status_name(there->status));
+    if (!outbox_names_row(a, at))
+        return false;
+    const struct assent_bytes stored = txn_callback_load(a->txn, xid).row_id;
+    return stored.size > 0 ? bytes_equal(stored, make_row_id(&id, a, at))
+                           : has_same_content && may_be_of_row(a, there, at);
+}
+
+/* A row of a later time gets another one, so its calls meet no guard rows of an earlier saga. */
+struct incarnation outbox_derive_incarnation(const struct apply *a, uint32_t at)
+{
+    constexpr uint64_t token_max = (UINT64_C(1) << 5 * (INCARNATION_DIGITS - INCARNATION_CLUSTER_DIGITS)) - 1;
+    if (a->level < LEVEL_ROW_INCARNATIONS)
+        return (struct incarnation){0, 0};
+    const uint64_t created_us = arg_uint(a->command, at + OF_ROW_CREATED_US, 0);
+    return incarnation_make(store_hash(a->command->session.ns, 0), created_us & token_max);
 }
 
 bool sm_outbox_awaits_process(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes id)

@@ -4,7 +4,7 @@
  *
  *   the state has                     the row
  *   the transaction of this row       is a repetition, whatever the status, the outcome or the content
- *   another transaction of its xid    is refused
+ *   another transaction of its xid    is refused, unless repetition.h accepts its content
  *   nothing                           starts the transaction, which is in doubt if the row may have run
  *
  * The transaction records its row in `row_id` of its struct txn_callback.  That is kept when it shrinks, is
@@ -24,9 +24,11 @@
 bool outbox_names_row(const struct apply *a, uint32_t at);
 /* Call it for each new transaction, once it has begun.  Saves. */
 void outbox_record_start(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t at);
-/* Respond to a row whose xid is in use.  `has_same_content` counts only for a transaction that began below
- * LEVEL_ROWS_NAME_SAGAS. */
-[[nodiscard]] int outbox_repeat_start(struct apply *a, struct assent_bytes xid, const struct txn *there,
-                                      uint32_t at, bool has_same_content);
+/* Has the command's row started the transaction that has its xid?  `has_same_content` counts only if that has
+ * recorded no row. */
+bool outbox_is_same_row(const struct apply *a, struct assent_bytes xid, const struct txn *there, uint32_t at,
+                        bool has_same_content);
+/* That of a saga from this row.  A restored cluster may submit the row again, and must make the same calls. */
+struct incarnation outbox_derive_incarnation(const struct apply *a, uint32_t at);
 
 #endif /* STATEMACHINE_OUTBOX_START_H */

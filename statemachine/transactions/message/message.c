@@ -28,10 +28,12 @@
 #include "common/planted.h"
 #include "statemachine/transactions/delivery/broker.h"
 #include "statemachine/transactions/delivery/content.h"
+#include "statemachine/transactions/delivery/outbox_start.h"
 #include "statemachine/transactions/delivery/topic.h"
 #include "statemachine/transactions/message/message.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/repetition.h"
 #include "statemachine/transactions/sender_key.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
@@ -43,6 +45,9 @@
 #define COPIES_BYTES_MAX (16u * 1024 * 1024)
 /* "NN-MM": two numbers and the mark between. */
 #define NAME_ROOM (ASSENT_NAME_BYTES_MAX + 16)
+
+/* A submission has only this one of the fields that outbox_start.h reads. */
+#define ROW_FIELDS (MESSAGE_SUBMIT_ROW_CREATED_US - OF_ROW_CREATED_US)
 
 /* The branches of a message; close it also after a refusal. */
 struct message_plan {
@@ -350,6 +355,8 @@ static int message_create(struct apply *a, struct assent_bytes xid, struct txn *
         if (!prepare)
             txn_decide(a, xid, t, TXN_COMMITTING);
         txn_save(a, xid, t);
+        if (!prepare && t->message.delay_ms > 0) /* no other can be cancelled */
+            outbox_record_start(a, xid, t, ROW_FIELDS);
         respond_to_prepare(a, xid, t, true);
     }
     plan_close(&plan);
@@ -416,6 +423,14 @@ static int message_go(struct apply *a, struct assent_bytes xid, struct txn *t, b
     return txn_answer_begin(a, xid, t, false);
 }
 
+static int check_repetition(struct apply *a, struct assent_bytes xid, const struct txn *there, bool same)
+{
+    struct repetition r = {.has_same_content = same || txn_is_original(a, there)};
+    if (a->command->type == COMMAND_MESSAGE_SUBMIT && r.has_same_content)
+        r.has_same_row = outbox_is_same_row(a, xid, there, ROW_FIELDS, true);
+    return repetition_check(a, xid, there, r);
+}
+
 /* Both commands: idempotent by xid and content, or by xid alone (`keep`, and a submission
  * without steps). */
 static int message_take(struct apply *a, bool prepare)
@@ -443,8 +458,9 @@ static int message_take(struct apply *a, bool prepare)
     }
     if (!found)
         return message_create(a, xid, &t, prepare);
-    if (!same && !txn_is_original(a, &there))
-        return txn_exists(a, xid, &there);
+    const int rv = alone || keep ? ASSENT_OK : check_repetition(a, xid, &there, same);
+    if (rv != ASSENT_OK)
+        return rv;
     if (prepare || there.mode != TXN_MODE_MESSAGE)
         return respond_to_prepare(a, xid, &there, false);
     return message_go(a, xid, &there, keep);

@@ -3,6 +3,8 @@
 #include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/delivery/outbox_start.h"
 #include "statemachine/transactions/process/rows.h"
+#include "statemachine/transactions/repetition.h"
+#include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/whole.h"
 
@@ -45,6 +47,38 @@ static void make_head(const struct apply *a, struct txn *t)
     };
 }
 
+/* An absent value is null. */
+static bool is_same_value(struct assent_bytes x, struct assent_bytes y)
+{
+    return bytes_equal(x.size > 0 ? x : bytes_of("null"), y.size > 0 ? y : bytes_of("null"));
+}
+
+bool process_start_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    const struct command *c = a->command;
+    const struct process p = {.store = a->txn, .xid = xid};
+    if (!there->process.is_process)
+        return true;
+    const struct txn_callback first = txn_callback_load(a->txn, xid);
+    if (!bytes_equal(first.name, arg_bytes(c, PROCESS_START_NAME)))
+        return true;
+    return a->level >= LEVEL_EXACT_REPETITIONS &&
+           !(is_same_value(first.payload, arg_bytes(c, PROCESS_START_INPUT)) &&
+             is_same_value(process_load_start(&p).context, arg_bytes(c, PROCESS_START_CONTEXT)));
+}
+
+/* The rows of one database transaction may have the same time, so a row is known by its content too. */
+static int repeat_start(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    const bool is_same = !process_start_differs(a, xid, there) ||
+                         (a->level >= LEVEL_EXACT_REPETITIONS && txn_is_original(a, there));
+    const struct repetition r = {
+        .has_same_row = is_same && outbox_is_same_row(a, xid, there, PROCESS_START_OF_ROW, false),
+        .has_same_content = is_same};
+    const int rv = repetition_check(a, xid, there, r);
+    return rv == ASSENT_OK ? txn_answer_begin(a, xid, there, false) : rv;
+}
+
 int process_start(struct apply *a)
 {
     const struct command *c = a->command;
@@ -61,11 +95,8 @@ int process_start(struct apply *a)
     const int rv = check_start(a, &callback);
     if (rv != ASSENT_OK)
         return rv;
-    if (txn_load(a->txn, p.xid, &p.txn)) {
-        const bool is_same =
-            p.txn.process.is_process && bytes_equal(txn_callback_load(a->txn, p.xid).name, callback.name);
-        return is_same ? txn_answer_begin(a, p.xid, &p.txn, false) : txn_exists(a, p.xid, &p.txn);
-    }
+    if (txn_load(a->txn, p.xid, &p.txn))
+        return repeat_start(a, p.xid, &p.txn);
     make_head(a, &p.txn);
     txn_callback_put(a->txn, p.xid, &callback);
     process_put_start(&p, &(struct process_start){.version = (uint32_t)arg_uint(c, PROCESS_START_VERSION, 0),

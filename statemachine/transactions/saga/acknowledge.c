@@ -30,10 +30,12 @@
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/history.h"
+#include "statemachine/transactions/repetition.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/unverified.h"
 #include "statemachine/transactions/work.h"
@@ -123,11 +125,63 @@ static int parse_acknowledgement(struct apply *a, struct acknowledgement *ack)
     return ASSENT_OK;
 }
 
+static uint32_t hash_result(struct assent_bytes result)
+{
+    return (uint32_t)store_hash(result, 0);
+}
+
 void acknowledgement_store_result(struct apply *a, const struct acknowledgement *ack)
 {
     const enum sm_result_kind kind = ack->result.size > 0 ? SM_RESULT_JSON : SM_RESULT_EMPTY;
-    if (ack->outcome == SM_OUTCOME_SUCCESS && !ack->compensates)
-        result_offer(a, ack->xid, &(struct sm_result){ack->branch, kind, ack->result});
+    uint32_t hash;
+    if (ack->outcome != SM_OUTCOME_SUCCESS || ack->compensates ||
+        result_offer(a, ack->xid, &(struct sm_result){ack->branch, kind, ack->result}))
+        return;
+    if (a->level >= LEVEL_EXACT_REPETITIONS && ack->result.size > 0 &&
+        !branch_find_note(a->txn, ack->xid, BRANCH_NOTE_RESULT, ack->branch, &hash))
+        branch_put_note(a->txn, ack->xid, BRANCH_NOTE_RESULT, ack->branch, hash_result(ack->result));
+}
+
+/* A saga that has shrunk may have only its results, which have the names of their steps. */
+static struct sm_result find_result(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                                    struct assent_bytes name)
+{
+    uint32_t i;
+    if (branch_find(store, xid, name, &i))
+        return result_load(store, xid, i);
+    for (i = 0; t->shrunk && t->keeps_results && i < t->branches; i++) {
+        const struct sm_result result = result_load(store, xid, i);
+        if (bytes_equal(result.branch, name))
+            return result;
+    }
+    return (struct sm_result){.kind = SM_RESULT_UNKNOWN};
+}
+
+/* One that lacks a result, or follows one that did, tells of nothing new. */
+bool acknowledgement_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    const struct assent_bytes name = arg_bytes(a->command, ACKNOWLEDGE_BRANCH);
+    const struct assent_bytes result = arg_bytes(a->command, ACKNOWLEDGE_RESULT);
+    uint32_t hash;
+    if (result.size == 0)
+        return false;
+    const struct assent_bytes stored = find_result(a->txn, xid, there, name).value;
+    if (stored.size > 0)
+        return !bytes_equal(stored, result);
+    return branch_find_note(a->txn, xid, BRANCH_NOTE_RESULT, name, &hash) && hash != hash_result(result);
+}
+
+/* A second success with another result tells of other work, such as a second payment. */
+static int check_result(struct apply *a, const struct txn *t, const struct acknowledgement *ack)
+{
+    if (a->level < LEVEL_EXACT_REPETITIONS || ack->outcome != SM_OUTCOME_SUCCESS || ack->compensates)
+        return ASSENT_OK;
+    const struct repetition r = {
+        .has_same_content = txn_is_original(a, t) || !acknowledgement_differs(a, ack->xid, t),
+        .reports_work = true};
+    return repetition_is_genuine(a, t, r)
+               ? ASSENT_OK
+               : refuse(a, ASSENT_CONFLICT, "the step has succeeded before, with another result");
 }
 
 static bool is_under_way(const struct acknowledgement *ack, const struct branch_progress *p)
@@ -238,13 +292,15 @@ int branch_acknowledge(struct apply *a)
     struct txn t;
     struct branch_plan plan;
     uint32_t i;
-    const int rv = parse_acknowledgement(a, &ack);
+    int rv = parse_acknowledgement(a, &ack);
     if (rv != ASSENT_OK)
         return rv;
     const struct assent_bytes xid = ack.xid, name = ack.branch;
     if (!txn_load(a->txn, xid, &t) ||
         !txn_match_incarnation(&t, arg_bytes(a->command, ACKNOWLEDGE_INCARNATION)))
         return txn_not_found(a, xid);
+    if ((rv = check_result(a, &t, &ack)) != ASSENT_OK)
+        return rv;
     const bool may_have_steps =
         a->level >= LEVEL_RELEASE_0_6 || (a->level >= LEVEL_REPEATS_KEPT && t.status == TXN_ROLLED_BACK);
     const bool reduced = t.shrunk && !(may_have_steps && branch_load(a->txn, xid, name, &i, &plan));

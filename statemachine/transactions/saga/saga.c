@@ -35,6 +35,7 @@
 #include "statemachine/transactions/delivery/outbox_start.h"
 #include "statemachine/transactions/history.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/repetition.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_begin.h"
@@ -224,8 +225,8 @@ static int submit_parse(struct apply *a, struct txn *t)
     t->saga.on_failure = (enum saga_on_failure)(SAGA_COMPENSATE + position);
     if (t->saga.on_failure == SAGA_RETRY && (t->saga.retry_limit > 0 || t->timeout_ms > 0))
         return refuse(a, ASSENT_INVALID, "onFailure retry never turns back: no retryLimit, no timeoutMs");
-    if (arg_present(c, SAGA_SUBMIT_OF_ROW)) /* a restored cluster may submit it again, with the same ids */
-        t->incarnation = (struct incarnation){0, 0};
+    if (arg_present(c, SAGA_SUBMIT_OF_ROW))
+        t->incarnation = outbox_derive_incarnation(a, SAGA_SUBMIT_OF_ROW);
     t->saga.held = arg_bool(c, SAGA_SUBMIT_OPTIONS + OPTION_HOLD, false);
     if (!t->saga.held) {
         t->status = TXN_RUNNING;
@@ -326,6 +327,15 @@ bool saga_submit_differs(struct apply *a, struct assent_bytes xid, const struct 
     return differs;
 }
 
+/* Each row gives its saga an incarnation of its own, so another row never has the same content. */
+static int repeat_row(struct apply *a, struct assent_bytes xid, const struct txn *there, bool has_same_plan)
+{
+    const struct repetition r = {.has_same_row =
+                                     outbox_is_same_row(a, xid, there, SAGA_SUBMIT_OF_ROW, has_same_plan)};
+    return repetition_is_genuine(a, there, r) ? txn_answer_begin(a, xid, there, false)
+                                              : repetition_refuse_reuse(a, xid, there);
+}
+
 /* Submit a saga: begin, plan and first steps in one entry.  Idempotent by xid and content, as
  * begin is.  Held: the plan alone; the first submission of its xid that is not held starts it,
  * whatever plan comes along. */
@@ -354,20 +364,21 @@ int saga_submit(struct apply *a)
             outbox_record_start(a, xid, &t, SAGA_SUBMIT_OF_ROW);
             txn_answer_begin(a, xid, &t, true);
         } else if (outbox_names_row(a, SAGA_SUBMIT_OF_ROW)) {
-            const bool is_same = submit_same(a, xid, &there, &t, &plan);
-            rv = outbox_repeat_start(a, xid, &there, SAGA_SUBMIT_OF_ROW, is_same);
+            rv = repeat_row(a, xid, &there, submit_same(a, xid, &there, &t, &plan));
         } else if (there.outcome == TXN_OUTCOME_IN_DOUBT) {
             rv = txn_decided(a, &there);
         } else if (there.mode == TXN_MODE_SAGA && there.status == TXN_ACTIVE && there.saga.held &&
                    !t.saga.held) {
             saga_start_held(a, xid, &there);
             txn_answer_begin(a, xid, &there, false);
-        } else if (keep || submit_same(a, xid, &there, &t, &plan)) {
-            if (keep && there.mode == TXN_MODE_SAGA && there.status == TXN_RUNNING)
+        } else if (keep) {
+            if (there.mode == TXN_MODE_SAGA && there.status == TXN_RUNNING)
                 txn_asked_again(a, xid, &there);
             txn_answer_begin(a, xid, &there, false);
         } else {
-            rv = txn_exists(a, xid, &there);
+            const struct repetition r = {.has_same_content = submit_same(a, xid, &there, &t, &plan)};
+            if ((rv = repetition_check(a, xid, &there, r)) == ASSENT_OK)
+                txn_answer_begin(a, xid, &there, false);
         }
     }
 out:
