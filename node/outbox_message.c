@@ -10,6 +10,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/codec/commands/process.h"
+#include "common/codec/commands/sender_key.h"
 #include "common/codec/text.h"
 #include "common/codec/trace.h"
 #include "node/api/http/arguments.h"

@@ -4,6 +4,7 @@
 #include <endian.h>
 #include <string.h>
 
+#include "common/codec/commands/process.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/business/business.h"
@@ -45,7 +46,8 @@ static bool differs_from_transaction(struct apply *a, struct repeat_original *or
         [COMMAND_PROCESS_START] = process_start_differs,
     };
     static_assert((int)TXN_BRANCH_XID == (int)TXN_BEGIN_XID && (int)WORKFLOW_END_XID == (int)TXN_BEGIN_XID &&
-                      (int)ACKNOWLEDGE_XID == (int)TXN_BEGIN_XID && (int)PROCESS_START_XID == (int)TXN_BEGIN_XID,
+                      (int)ACKNOWLEDGE_XID == (int)TXN_BEGIN_XID &&
+                      (int)PROCESS_START_XID == (int)TXN_BEGIN_XID,
                   "the xid has one position in these commands");
     const struct assent_bytes xid = arg_bytes(a->command, TXN_BEGIN_XID);
     struct txn there;

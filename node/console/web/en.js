@@ -958,6 +958,11 @@ export const en = {
     "cause.CALLER_COMMITTED": "The caller's local transaction has committed",
     "cause.COMMITTED_WITHOUT_CHILD":
         "The caller has committed, but the nested transaction {xid} ran steps and rolled back",
+    "cause.COMMITTED_BEFORE_CHILD":
+        "The caller has committed, but the nested transaction {xid} was undecided and rolls back",
+    "cause.COMMITTED_WITHOUT_STEP": "The caller has committed, but the step {branch} has failed",
+    "cause.STEPS_LOST": "A restore may have lost its steps, which are then neither confirmed nor compensated",
+    "cause.MESSAGE_PARKED": "A compensation's message is parked, because its step sent to another destination",
     "cause.ROW_PRUNABLE": "The caller's database lacks its row, but that may have been pruned",
     "cause.SKIPPED": "Nothing proves that the work of the skipped {branch} was done",
     "cause.CORRECTED": "The call may have done its work before the correction",

@@ -1,6 +1,7 @@
 /* Hands the decision to the caller's database, and takes its result. */
 #include "statemachine/transactions/caller/delegate.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 
 #include "statemachine/freeze/freeze.h"
@@ -209,24 +210,32 @@ void delegate_decide_rollback(struct apply *a, struct assent_bytes xid, struct t
     txn_save(a, xid, t);
 }
 
-/* Flag a commit because of the step or nested transaction `name`. */
-static void flag_commit(struct apply *a, struct assent_bytes xid, struct txn *t, const char *kind,
-                        struct assent_bytes name, const char *fate)
+[[gnu::format(printf, 4, 5)]] static void flag_commit(struct apply *a, struct assent_bytes xid, struct txn *t,
+                                                      const char *format, ...)
 {
-    char error[ASSENT_XID_BYTES_MAX + 160];
-    (void)snprintf(error, sizeof error, "the caller's local transaction has committed, but the %s %.*s %s", kind,
-                   (int)name.size, (const char *)name.base, fate);
+    char error[ASSENT_XID_BYTES_MAX + 128];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(error, sizeof error, format, arguments);
+    va_end(arguments);
     txn_flag(a, xid, t, TXN_OUTCOME_HEURISTIC, bytes_of(error));
 }
 
-static void flag_losses(struct apply *a, struct assent_bytes xid, struct txn *t, const struct nest_losses *losses)
+static void flag_losses(struct apply *a, struct assent_bytes xid, struct txn *t,
+                        const struct nest_losses *losses)
 {
-    if (losses->undone.size > 0)
-        flag_commit(a, xid, t, "nested transaction", scoped_name(key_bytes(&losses->undone), NULL),
-                    "ran steps and rolled back");
-    else if (losses->undecided.size > 0 && a->level >= LEVEL_CHECKED_COMMITS)
-        flag_commit(a, xid, t, "nested transaction", scoped_name(key_bytes(&losses->undecided), NULL),
-                    "was undecided, and rolls back");
+    const struct assent_bytes undone = scoped_name(key_bytes(&losses->undone), NULL);
+    const struct assent_bytes undecided = scoped_name(key_bytes(&losses->undecided), NULL);
+    if (undone.size > 0)
+        flag_commit(a, xid, t,
+                    "the caller's local transaction has committed, but the nested transaction %.*s ran steps "
+                    "and rolled back",
+                    (int)undone.size, (const char *)undone.base);
+    else if (undecided.size > 0 && a->level >= LEVEL_CHECKED_COMMITS)
+        flag_commit(a, xid, t,
+                    "the caller's local transaction has committed, but the nested transaction %.*s was "
+                    "undecided and rolls back",
+                    (int)undecided.size, (const char *)undecided.base);
 }
 
 static void flag_failed_step(struct apply *a, struct assent_bytes xid, struct txn *t)
@@ -236,7 +245,9 @@ static void flag_failed_step(struct apply *a, struct assent_bytes xid, struct tx
     for (uint32_t i = 0; i < t->branches; i++) {
         (void)branch_progress_read(a->txn, xid, i, &progress);
         if (progress.history.has_failed && branch_plan_load_head(a->txn, xid, i, &plan)) {
-            flag_commit(a, xid, t, "step", plan.step.size > 0 ? plan.step : plan.name, "has failed");
+            flag_commit(a, xid, t,
+                        "the caller's local transaction has committed, but the step %.*s has failed",
+                        (int)plan.name.size, (const char *)plan.name.base);
             return;
         }
     }

@@ -24,6 +24,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/commands/sender_key.h"
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/transactions/delivery/broker.h"

@@ -413,7 +413,17 @@ static void a_commit_rolls_back_what_has_not_voted(void **state)
     stands(h, "voted", "COMMITTING");
     stands(h, "open", "ROLLING_BACK");
     stands(h, "saga", "ROLLING_BACK");
-    check_state(h, "COMMITTING", "");
+    check_state(h, "COMMITTING", "HEURISTIC");
+    assert_non_null(strstr(sm_json(h), "saga was undecided"));
+}
+
+static void a_commit_is_flagged_if_a_step_has_failed(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'p','failedBranch':'s','failure':'declined'}");
+    report(h, "p", "00", QUERY, SUCCESS);
+    check_state(h, "COMMITTING", "HEURISTIC");
+    assert_non_null(strstr(sm_json(h), "the step s has failed"));
 }
 
 static void a_commit_is_flagged_if_that_has_run_steps(void **state)
@@ -558,6 +568,7 @@ int main(void)
         ANNOUNCED(a_later_step_may_bring_the_query),
         cmocka_unit_test(only_the_row_ends_it_whoever_wants_a_rollback),
         ANNOUNCED(a_commit_rolls_back_what_has_not_voted),
+        ANNOUNCED(a_commit_is_flagged_if_a_step_has_failed),
         ANNOUNCED(a_commit_is_flagged_if_that_has_run_steps),
         ANNOUNCED(a_nested_rollback_needs_the_row_too),
         ANNOUNCED(a_suspended_transaction_keeps_its_conclusion),

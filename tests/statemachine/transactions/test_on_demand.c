@@ -166,6 +166,97 @@ static void a_wrong_clock_during_a_restore_counts_only_until_it_is_corrected(voi
     }
 }
 
+static int conclude(struct sm_harness *h, const char *xid)
+{
+    char args[128];
+    snprintf(args, sizeof args, "{'xid':'%s','branch':'row','committed':true}", xid);
+    return sm_run(h, COMMAND_TXN_CONCLUDE, args);
+}
+
+static void check_state(struct sm_harness *h, const char *status, const char *outcome)
+{
+    assert_string_equal(sm_text(h, "status"), status);
+    assert_string_equal(sm_text(h, "outcome"), outcome);
+}
+
+static void the_end_of_a_lost_transaction_leaves_a_flagged_record(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(conclude(h, XID), ASSENT_TXN_NOT_FOUND);
+    pass_time(h, 5000);
+    reach_level(h, LEVEL_NEWEST, 2);
+    for (int copy = 0; copy < 2; copy++) { /* while the namespace is closed */
+        assert_int_equal(conclude(h, XID), ASSENT_OK);
+        check_state(h, "COMMITTED", "UNVERIFIED");
+    }
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, "{'outcome':'UNVERIFIED'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "transactions.0.xid"), XID);
+    assert_non_null(strstr(sm_json(h), "a restore may have lost its steps"));
+    assert_int_equal(conclude(h, "tx-6c000000000102030405060708090a0b"), ASSENT_TXN_NOT_FOUND);
+
+    ok(h, COMMAND_NAMESPACE_CONFIRM, "{'all':true}");
+    assert_int_equal(rollback(h, "tx-6b000001000102030405060708090a0b"), ASSENT_TXN_NOT_FOUND);
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'tx-6b000001000102030405060708090a0b','callerBranch':'row'}");
+    check_state(h, "ROLLED_BACK", "UNVERIFIED");
+    assert_int_equal(
+        sm_run(h, COMMAND_TXN_ROLLBACK, "{'xid':'tx-6b000009000102030405060708090a0b','callerBranch':'row'}"),
+        ASSENT_TXN_NOT_FOUND);
+}
+
+static int claim(struct sm_harness *h, const char *xid, const char *id)
+{
+    char args[128];
+    snprintf(args, sizeof args, "{'xid':'%s','branch':'%s'}", xid, id);
+    return sm_run(h, COMMAND_TXN_STEP, args);
+}
+
+static void only_one_copy_of_a_request_has_steps(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(register_step(h, XID, "next", ",'claims':'gate.1,next.2'"), ASSENT_OK);
+    sm_reincarnate(h);
+    assert_int_equal(claim(h, XID, "gate"), ASSENT_BRANCH_EXISTS);
+    assert_int_equal(register_step(h, XID, "gate", ",'claims':'gate.3'"), ASSENT_BRANCH_EXISTS);
+    assert_int_equal(register_step(h, XID, "other", ",'claims':'gate.3,other.4'"), ASSENT_BRANCH_EXISTS);
+    assert_int_equal(register_step(h, XID, "other", ",'claims':'gate.1,other.5'"), ASSENT_OK);
+    assert_int_equal(register_step(h, XID, "gate", ",'claims':'gate.1'"), ASSENT_OK);
+    assert_int_equal(register_step(h, XID, "last", ",'claims':'gate.1,last.6'"), ASSENT_OK);
+    assert_int_equal(sm_uint(h, "branchCount"), 4);
+    assert_int_equal(claim(h, XID, "idle"), ASSENT_OK);
+    assert_int_equal(register_step(h, XID, "late", ",'claims':'idle.7,late.8'"), ASSENT_BRANCH_EXISTS);
+    assert_int_equal(conclude(h, XID), ASSENT_CONFLICT); /* it has steps, and no query */
+}
+
+static void malformed_claims_begin_nothing(void **state)
+{
+    static const char *const texts[] = {"a", "a.", ".1", "a.1,", ",a.1", "a.1,,b.2"};
+    struct sm_harness *h = *state;
+    char more[256];
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        snprintf(more, sizeof more, ",'claims':'%s'", texts[i]);
+        assert_int_equal(register_step(h, XID, "a", more), ASSENT_INVALID);
+    }
+    char *end = stpcpy(more, ",'claims':'a.1");
+    for (int i = 0; i < 32; i++)
+        end = stpcpy(end, ",a.1");
+    strcpy(end, "'");
+    assert_int_equal(register_step(h, XID, "a", more), ASSENT_INVALID);
+    stands(h, XID, "");
+}
+
+static void claims_alone_need_no_query(void **state)
+{
+    struct sm_harness *h = *state;
+    const char *const late = "tx-6b000000ffffffffffffffffffffffff";
+    assert_int_equal(claim(h, XID, "a"), ASSENT_OK);
+    assert_int_equal(claim(h, late, "a"), ASSENT_OK);
+    assert_int_equal(conclude(h, XID), ASSENT_OK);
+    check_state(h, "COMMITTED", "");
+    pass_time(h, 60000);
+    assert_int_equal(conclude(h, late), ASSENT_OK);
+    check_state(h, "ROLLED_BACK", "");
+}
+
 static void the_quota_counts_it(void **state)
 {
     struct sm_harness *h = *state;
@@ -196,6 +287,10 @@ int main(void)
         TEST(a_long_caller_may_still_begin),
         TEST(an_xid_from_before_a_restore_is_refused),
         TEST(a_wrong_clock_during_a_restore_counts_only_until_it_is_corrected),
+        TEST(the_end_of_a_lost_transaction_leaves_a_flagged_record),
+        TEST(only_one_copy_of_a_request_has_steps),
+        TEST(malformed_claims_begin_nothing),
+        TEST(claims_alone_need_no_query),
         TEST(the_quota_counts_it),
         cmocka_unit_test_setup_teardown(an_old_log_begins_nothing, set_up_clock, sm_harness_teardown),
     };
