@@ -70,12 +70,16 @@ def check_process_rows(w):
           insert_process(w, "cancel", "never"))
     w.await_states(waiting=2, held=1)
     w.run("begin;", insert_process(w, "start", "early"), insert_process(w, "signal", "early", value=3),
-          insert_process(w, "start", "early", input="another"), "commit;")
+          insert_process(w, "start", "early"), "commit;")
     w.await_states(submitted=5, waiting=1)
     assert read_signals(w, "early") == [1, 2, 3]
     w.cluster.ctl("outbox", "skip", "shop", *w.list_rows(), *WHO, check=True)
     end_process(w, "early", 3)
     w.await_states()
+    w.run(insert_process(w, "start", "early", input="another"))
+    w.await_states(parked=1)
+    assert "EXISTS: early exists with other content" in "".join(row["lastError"] for row in w.list_rows().values())
+    w.cluster.ctl("outbox", "skip", "shop", *w.list_rows(), *WHO, check=True)
     w.run(insert_process(w, "cancel", "early"))
     w.await_states()
     assert w.cluster.call("GET", "/process/early")["outcome"] == "HEURISTIC"

@@ -94,9 +94,11 @@ static void describe_outcome(struct sm_harness *h, const struct submission *s, c
     fprintf(out, "%s\n", sm_json(h));
     assert_int_equal(sm_ask(h, QUERY_TXN_COUNTS, "{}"), ASSENT_OK);
     fprintf(out, "%s\n", sm_json(h));
-    run_command(h, s->type, "{'xid':'t',%s}", s->content);
+    const bool is_abandoned = s->type == COMMAND_SAGA_SUBMIT && s->decision == COMMAND_TXN_ROLLBACK;
+    assert_int_equal(try_command(h, s->type, "{'xid':'t',%s}", s->content),
+                     is_abandoned ? ASSENT_EXISTS : ASSENT_OK);
     assert_false(sm_bool(h, "created"));
-    fprintf(out, "%s\n", sm_json(h));
+    fprintf(out, "%s\n", is_abandoned ? sm_detail(h) : sm_json(h));
     assert_int_equal(try_command(h, s->type, "{'xid':'t',%s}", s->other), ASSENT_EXISTS);
     for (size_t i = 0; i < sizeof later / sizeof later[0]; i++) {
         const int code = try_command(h, later[i].type, "{'xid':'t'%s}", later[i].fields);
