@@ -142,6 +142,7 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
         for xid, committed in ("one", 1), ("many-1", 1), ("many-2", 2):
             branches = begin_at_bank(w, pg, xid)
             w.api("POST", "/transaction/commit", {"xid": xid, "finishMs": 60000})
+            w.api("POST", f"/transaction/{xid}/pause", WHY)
             for prepared in branches[:committed]:
                 pg.execute(f"commit prepared '{prepared}'")
         for chinese in use_each_language(w, "#/transaction/one", "override"):
@@ -150,7 +151,7 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
             assert not w.find(".override input")
             w.click("dialog [type=submit]", "")
             w.text(".override", "at bank is COMMITTED")
-        assert list_xids(w, "status=COMMITTING") == ["many-1", "many-2", "one"]
+        assert list_xids(w, "status=SUSPENDED") == ["many-1", "many-2", "one"]
         override()
         w.text(".title .badge", "Heuristic")
         w.text(".story", "against the evidence")
@@ -165,7 +166,7 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
         w.save_screenshot("en-bulk-override")
         override()
         await_applied(w)
-        assert list_xids(w, "outcome=HEURISTIC") == ["many-1", "one"] and list_xids(w, "status=COMMITTING") == []
+        assert list_xids(w, "outcome=HEURISTIC") == ["many-1", "one"] and list_xids(w, "status=SUSPENDED") == []
         w.no_complaint()
 
 

@@ -130,6 +130,13 @@ def a_caller_that_hangs_is_explained_and_can_be_compensated(w: World) -> None:
         w.text(".outcome", "then mark it as reviewed")
         assert paths == ["/hang", "/release"]
 
+        w.open("#/transaction/unasked")
+        w.click("[data-key=correct]", "Correct")
+        w.type("dialog input[name=url]", f"{url}/s500")
+        assert not w.find("dialog [name=payload]")
+        apply_dialog(w)
+        w.until("the corrected query", lambda: "/s500" in paths)
+
 
 def retry_says_when_there_is_nothing_to_retry(w: World) -> None:
     with run_service() as (url, _), use_narrow_node(w):
@@ -258,7 +265,8 @@ def a_restored_transaction_is_settled_by_its_evidence(w: World) -> None:
                                               "cancelUrl": f"{url}/cancel"})
         w.api("POST", "/resource/bank/test", {})
         pg.execute(f"commit prepared '{begin_at_bank(w, pg, 'event')[0]}'")
-        w.api("POST", "/transaction/branch", {"xid": "event", "branch": "notify", "confirmUrl": f"{url}/deliver"})
+        w.api("POST", "/transaction/branch", {"xid": "event", "branch": "notify", "confirmUrl": f"{url}/deliver",
+                                              "cancelUrl": f"{url}/cancel"})
         node.stop()
         subprocess.run([node.program, "recover", "--id", "1", "--data", node.data, "--accept-lost-entries",
                         "--raft-address", f"127.0.0.1:{w.cluster.peers[0]}"], check=True, capture_output=True)

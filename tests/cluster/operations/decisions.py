@@ -64,10 +64,14 @@ def stage(cluster: Cluster, pg: Postgres, xid: str, happened: str) -> None:
         cluster.call("POST", "/transaction/commit", {"xid": f"{xid}-child"}, "shop")
     else:
         debit = begin_transfer(cluster, pg, xid)
+    credit = debit.replace("debit", "credit")
+    if happened == "decided, half committed":  # so that it holds no lock on the table
+        pg.execute(f"rollback prepared '{credit}'; begin; prepare transaction '{credit}'")
     if happened.startswith("decided"):  # the application commits the branches itself
         cluster.call("POST", "/transaction/commit", {"xid": xid, "finishMs": 60000}, "shop")
+        assert act(cluster, xid, ("pause", {}))[0] == 200
     if happened.endswith("all committed"):
-        pg.execute(f"commit prepared '{debit.replace('debit', 'credit')}'")
+        pg.execute(f"commit prepared '{credit}'")
     if happened.startswith("late"):  # the guard row of a branch that was registered after the backup
         pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{xid}' || chr(31) || "
                    f"'{show(cluster, xid)['incarnation']}', 'late', {GUARD_STATES[happened.split()[-1]]}, 0)")
@@ -166,7 +170,7 @@ def force_all(cluster: Cluster) -> tuple[int, int]:
     acted = refused = 0
     after: dict[str, str] = {}
     for _ in range(10):
-        page = cluster.call("POST", "/transactions/force", {**WHY, "status": "COMMITTING", **after}, "shop")
+        page = cluster.call("POST", "/transactions/force", {**WHY, "status": "SUSPENDED", **after}, "shop")
         acted, refused = acted + page["acted"], refused + page["refused"]
         if page["next"] is None:
             return acted, refused
