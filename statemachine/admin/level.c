@@ -5,6 +5,7 @@
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/repetition.h"
 
 static const struct assent_bytes key = {(const uint8_t *)"feature_level", sizeof "feature_level" - 1};
 
@@ -47,6 +48,8 @@ int feature_level(struct apply *a)
         store_put(a->txn, STORE_META, key, key_bytes(&row));
         a->level = level;
     }
+    if (before < LEVEL_EXACT_REPETITIONS && level >= LEVEL_EXACT_REPETITIONS)
+        repetition_record_level(a);
     const struct assent_bytes members = arg_bytes(a->command, FEATURE_LEVEL_MEMBERS);
     if (members.size > 0)
         store_put(a->txn, STORE_META, bytes_of(SM_MEMBERS_KEY), members);

@@ -426,9 +426,9 @@ static int message_go(struct apply *a, struct assent_bytes xid, struct txn *t, b
 
 static int check_repetition(struct apply *a, struct assent_bytes xid, const struct txn *there, bool same)
 {
-    struct repetition r = {.has_same_content = same || txn_is_original(a, there)};
-    if (a->command->type == COMMAND_MESSAGE_SUBMIT && r.has_same_content)
-        r.has_same_row = outbox_is_same_row(a, xid, there, ROW_FIELDS, true);
+    const bool is_row = a->command->type == COMMAND_MESSAGE_SUBMIT && outbox_names_row(a, ROW_FIELDS);
+    struct repetition r = {.is_row = is_row, .has_same_content = same || txn_is_original(a, there)};
+    r.has_same_row = r.is_row && r.has_same_content && outbox_is_same_row(a, xid, there, ROW_FIELDS, true);
     return repetition_check(a, xid, there, r);
 }
 

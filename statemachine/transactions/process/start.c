@@ -53,28 +53,29 @@ static bool is_same_value(struct assent_bytes x, struct assent_bytes y)
     return bytes_equal(x.size > 0 ? x : bytes_of("null"), y.size > 0 ? y : bytes_of("null"));
 }
 
+static bool has_same_name(const struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    return there->process.is_process &&
+           bytes_equal(txn_callback_load(a->txn, xid).name, arg_bytes(a->command, PROCESS_START_NAME));
+}
+
 bool process_start_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
 {
     const struct command *c = a->command;
     const struct process p = {.store = a->txn, .xid = xid};
-    if (!there->process.is_process)
-        return true;
-    const struct txn_callback first = txn_callback_load(a->txn, xid);
-    if (!bytes_equal(first.name, arg_bytes(c, PROCESS_START_NAME)))
-        return true;
-    return a->level >= LEVEL_EXACT_REPETITIONS &&
-           !(is_same_value(first.payload, arg_bytes(c, PROCESS_START_INPUT)) &&
-             is_same_value(process_load_start(&p).context, arg_bytes(c, PROCESS_START_CONTEXT)));
+    return !has_same_name(a, xid, there) ||
+           !is_same_value(txn_callback_load(a->txn, xid).payload, arg_bytes(c, PROCESS_START_INPUT)) ||
+           !is_same_value(process_load_start(&p).context, arg_bytes(c, PROCESS_START_CONTEXT));
 }
 
 /* The rows of one database transaction may have the same time, so a row is known by its content too. */
 static int repeat_start(struct apply *a, struct assent_bytes xid, const struct txn *there)
 {
-    const bool is_same = !process_start_differs(a, xid, there) ||
-                         (a->level >= LEVEL_EXACT_REPETITIONS && txn_is_original(a, there));
-    const struct repetition r = {
-        .has_same_row = is_same && outbox_is_same_row(a, xid, there, PROCESS_START_OF_ROW, false),
-        .has_same_content = is_same};
+    struct repetition r = {.is_row = outbox_names_row(a, PROCESS_START_OF_ROW)};
+    r.has_same_content = repetition_is_exact(a, there, r.is_row)
+                             ? txn_is_original(a, there) || !process_start_differs(a, xid, there)
+                             : has_same_name(a, xid, there);
+    r.has_same_row = r.has_same_content && outbox_is_same_row(a, xid, there, PROCESS_START_OF_ROW, false);
     const int rv = repetition_check(a, xid, there, r);
     return rv == ASSENT_OK ? txn_answer_begin(a, xid, there, false) : rv;
 }

@@ -330,8 +330,8 @@ bool saga_submit_differs(struct apply *a, struct assent_bytes xid, const struct 
 /* Each row gives its saga an incarnation of its own, so another row never has the same content. */
 static int repeat_row(struct apply *a, struct assent_bytes xid, const struct txn *there, bool has_same_plan)
 {
-    const struct repetition r = {.has_same_row =
-                                     outbox_is_same_row(a, xid, there, SAGA_SUBMIT_OF_ROW, has_same_plan)};
+    const struct repetition r = {
+        .is_row = true, .has_same_row = outbox_is_same_row(a, xid, there, SAGA_SUBMIT_OF_ROW, has_same_plan)};
     return repetition_is_genuine(a, there, r) ? txn_answer_begin(a, xid, there, false)
                                               : repetition_refuse_reuse(a, xid, there);
 }

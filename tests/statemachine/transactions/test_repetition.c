@@ -28,6 +28,19 @@ static void a_start_is_compared_with_the_first(void **state)
     assert_non_null(strstr(sm_detail(h), "earlier transaction, which is ROLLED_BACK"));
 }
 
+static void a_process_of_the_last_release_refuses_only_rows(void **state)
+{
+    struct sm_harness *h = *state;
+    run_command(h, COMMAND_FEATURE_LEVEL, "{'level':%d,'draw':9,'cluster':8}", LEVEL_EXACT_REPETITIONS - 1);
+    assert_int_equal(start(h, ",'input':[7]"), ASSENT_OK);
+    run_command(h, COMMAND_PROCESS_CANCEL, "{'xid':'t'}");
+    assert_int_equal(start(h, ",'input':[8],'ofRow':'pg','rowCreatedUs':1"), ASSENT_OK);
+    run_command(h, COMMAND_FEATURE_LEVEL, "{'level':%d,'draw':9,'cluster':8}", LEVEL_NEWEST);
+    assert_int_equal(start(h, ",'input':[8]"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
+    assert_int_equal(start(h, ",'input':[7],'ofRow':'pg','rowCreatedUs':2"), ASSENT_EXISTS);
+}
+
 static void a_saga_is_not_repeated_after_its_rollback(void **state)
 {
     struct sm_harness *h = *state;
@@ -127,6 +140,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up_archive, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_start_is_compared_with_the_first),
+        cmocka_unit_test_setup_teardown(a_process_of_the_last_release_refuses_only_rows, sm_harness_setup,
+                                        sm_harness_teardown),
         TEST(a_saga_is_not_repeated_after_its_rollback),
         TEST(only_its_own_row_repeats_a_cancelled_message),
         TEST(a_second_payment_is_refused_even_after_shrinking),
