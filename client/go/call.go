@@ -1,6 +1,7 @@
 package assent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +14,8 @@ import (
 // After this time, a run that has committed a call begins no further one.
 const maxRunTime = 3 * time.Second
 
-// RetryFor sets how long a call of a process is repeated after errors other than a refusal. The default is six hours.
+// RetryFor limits how long a call of a process is repeated after errors other than a refusal. By default it is repeated
+// until it succeeds.
 func RetryFor(limit time.Duration) TransactionOption {
 	return func(o *callerOptions) { o.retry = &limit }
 }
@@ -27,91 +29,133 @@ type callPayload struct {
 // Call runs work like Service.Transaction, and returns its result. Exactly one attempt commits; later runs of the
 // process get the recorded result, which is copied through JSON. The name identifies the call in the journal.
 //
-// The work declines with an error that matches ErrRefused, and is repeated after any other. Call fails only with a
-// *CallError, after the steps of the attempt have been compensated. The options are Timeout, Isolation and RetryFor.
+// The call fails at once if the work, or its first failed step in any service, declines with an error that matches
+// ErrRefused. After any other error it is repeated. Call fails only with a *CallError, after the committed steps of the
+// attempt have been compensated. The options are Timeout, Isolation and RetryFor.
 func (r *Run[Tx]) Call[A, R any](name string, work func(context.Context, Tx, A) (R, error), argument A,
-	options ...TransactionOption) (result R, err error) {
-	entry := r.call(name, collectOptions(options), func(ctx context.Context, tx Tx) (stored json.RawMessage, err error) {
-		result, err := work(ctx, tx, argument)
-		if err == nil {
-			stored, err = encodeProcessValue("the result of the call "+name, result)
-		}
-		return stored, err
-	})
-	if entry.Outcome == "failure" {
-		return result, &CallError{name, entry.Message, entry.Refused}
-	}
-	return r.decodeValue[R]("the result of the call "+name, entry.Value), nil
+	options ...TransactionOption) (R, error) {
+	return r.decodeOutcome[R](r.call(name, func() fields {
+		return r.attemptCall(name, collectOptions(options), func(ctx context.Context, tx Tx) (json.RawMessage, error) {
+			result, err := work(ctx, tx, argument)
+			if err != nil {
+				return nil, err
+			}
+			return encodeProcessValue("the result of the call "+name, result)
+		})
+	}))
 }
 
-func (r *Run[Tx]) call(name string, options callerOptions, work func(context.Context, Tx) (json.RawMessage, error)) JournalEntry {
+func (r *Run[Tx]) decodeOutcome[R any](entry JournalEntry) (result R, err error) {
+	if entry.Outcome == "failure" {
+		return result, &CallError{entry.Name, entry.Message, entry.Refused}
+	}
+	return r.decodeValue[R]("the result of the call "+entry.Name, entry.Value), nil
+}
+
+// call takes a function that returns only if its attempt has committed, with the report of that.
+func (r *Run[Tx]) call(name string, attempt func() (committed fields)) JournalEntry {
 	r.beginOperation()
 	defer r.mu.Unlock()
 	if r.position == len(r.journal) {
 		if r.committed != nil && (time.Since(r.began) > maxRunTime || r.service.isClosing.Load()) {
 			r.stop(nil)
 		}
-		c := r.beginCall(name, options)
-		r.runCall(c, options, work)
-		r.committed = fields{"xid": c.xid, "branch": c.key.branch, "result": c.result}
-		r.journal = append(r.journal, JournalEntry{Kind: "call", Name: name, Outcome: "result", Value: c.result})
+		r.takeSlot()
+		r.committed = attempt()
+		r.journal = append(r.journal, JournalEntry{Kind: "call", Name: name, Outcome: "result", Value: r.committed["result"].(json.RawMessage)})
 	}
 	return r.replay("call", name)
 }
 
-// beginCall returns a caller whose transaction has begun, and has stored its query.
-func (r *Run[Tx]) beginCall(name string, options callerOptions) *caller[Tx] {
-	s := r.service
-	table, err := s.locate(r.ctx)
+// prepareCall returns the table that will have the call's result.
+func (r *Run[Tx]) prepareCall() guardTable {
+	table, err := r.service.prepareStep(r.ctx)
 	if err == nil {
-		err = s.checkResultColumn(table)
+		err = r.service.checkResultColumn(table)
 	}
 	if err != nil {
-		r.suspend(err.Error())
+		r.suspend(describeError(err))
 	}
-	if options.timeout == nil {
-		options.timeout = new(defaultTimeout)
-	}
-	c := s.makeCaller(r.ctx, options)
-	c.isCall, c.table = true, table
-	query := c.describeQuery()
-	query.Payload, _ = json.Marshal(callPayload{table.location, true})
-	c.announcement = query
-	body := fields{"name": name, "xid": c.xid, "branch": query.Branch, "queryUrl": query.URL, "signingKey": query.SigningKey,
-		"payload": query.Payload, "timeoutMs": max(options.timeout.Milliseconds(), 1)}
-	if options.retry != nil {
-		body["retryMs"] = max(options.retry.Milliseconds(), 1)
-	}
-	var response struct{ Incarnation string }
-	r.advance(fields{"call": body}, &response)
-	c.update(func(p *progress) {
-		p.noteBegin(response.Incarnation)
-		p.needsDecision, p.hasStoredQuery = true, true
-	})
-	return c
+	return table
 }
 
-// runCall returns only if the call has committed.
-func (r *Run[Tx]) runCall(c *caller[Tx], options callerOptions, work func(context.Context, Tx) (json.RawMessage, error)) {
-	ctx, cancel := c.limit(r.ctx)
-	defer cancel()
+// connect begins the local transaction of an attempt before the cluster starts its timeout. Call limit when it has
+// done so, and defer release.
+func (r *Run[Tx]) connect(plan localPlan, global *transaction) (l *local[Tx], limit func(time.Time) context.Context, release func()) {
+	ctx, cancel := context.WithCancel(r.ctx)
+	timer := time.AfterFunc(defaultTimeout, cancel)
+	l, err := r.service.beginLocal(ctx, plan, global)
+	if timer.Stop(); err != nil {
+		cancel()
+		r.suspend("the call has got no connection to its database: " + describeError(err))
+	}
+	cancelLimited := func() {}
+	limit = func(deadline time.Time) (limited context.Context) {
+		limited, cancelLimited = context.WithDeadline(ctx, deadline)
+		context.AfterFunc(limited, cancel) // the driver and the ORM have kept ctx
+		return limited
+	}
+	return l, limit, func() {
+		_ = r.service.rollBackLocal(r.ctx, l, nil)
+		cancelLimited()
+		cancel()
+	}
+}
+
+// addLimits completes the request that begins a call, and returns the call's timeout.
+func (o callerOptions) addLimits(body fields) time.Duration {
+	timeout := *cmp.Or(o.timeout, new(defaultTimeout))
+	if body["timeoutMs"] = max(timeout.Milliseconds(), 1); o.retry != nil {
+		body["retryMs"] = max(o.retry.Milliseconds(), 1)
+	}
+	return timeout
+}
+
+func (r *Run[Tx]) attemptCall(name string, options callerOptions, work func(context.Context, Tx) (json.RawMessage, error)) (committed fields) {
+	c := r.service.makeCaller(r.ctx, options)
+	c.isCall, c.table = true, r.prepareCall()
+	query := c.describeQuery()
+	query.Payload, _ = json.Marshal(callPayload{c.table.location, true})
+	c.announcement = query
+	l, limit, release := r.connect(localPlan{role: roleCaller, isolation: options.isolation}, c.transaction)
+	defer release()
+
+	body := fields{"name": name, "xid": c.xid, "branch": query.Branch, "queryUrl": query.URL, "signingKey": query.SigningKey, "payload": query.Payload}
+	timeout := options.addLimits(body)
+	var response struct{ Incarnation string }
+	r.advance(fields{"call": body}, &response)
+	ctx := limit(c.update(func(p *progress) {
+		p.deadline, p.needsDecision, p.hasStoredQuery = time.Now().Add(timeout), true, true
+		p.noteBegin(response.Incarnation)
+	}).deadline)
+
+	r.runAttempt(c.describeFailure, func() error {
+		return c.run(ctx, l, func(ctx context.Context, l *local[Tx]) (err error) {
+			defer r.recoverPanic(&err)
+			c.result, err = work(ctx, l.tx)
+			return err
+		})
+	})
+	return fields{"xid": c.xid, "branch": c.key.branch, "result": c.result}
+}
+
+// runAttempt returns only if the work succeeds. Otherwise it ends the run with the request that describe returns.
+func (r *Run[Tx]) runAttempt(describe func(error) fields, work func() error) {
 	err := errors.New(misuseMessage) // if the work ends the goroutine
 	defer func() {
-		if err == nil {
-			return
+		if err != nil {
+			r.service.config.getLogger().Log(r.ctx, chooseLevel(err), "assent: a call of a process has failed", "xid", r.xid, "error", err)
+			r.stop(describe(err))
 		}
-		r.service.config.getLogger().Log(r.ctx, chooseLevel(err), "assent: a call of a process has failed", "xid", r.xid, "error", err)
-		r.stop(c.describeFailure(err))
 	}()
-	err = c.run(ctx, options, localPlan{}, func(ctx context.Context, l *local[Tx]) (err error) {
-		defer func() {
-			if value := recover(); value != nil {
-				err = r.notePanic(value)
-			}
-		}()
-		c.result, err = work(ctx, l.tx)
-		return err
-	})
+	err = work()
+}
+
+// recoverPanic must be deferred.
+func (r *Run[Tx]) recoverPanic(err *error) {
+	if value := recover(); value != nil {
+		*err = r.notePanic(value)
+	}
 }
 
 func chooseLevel(err error) slog.Level {
@@ -123,14 +167,25 @@ func chooseLevel(err error) slog.Level {
 
 // describeFailure returns nil if the call may have committed, which its query then decides.
 func (c *caller[Tx]) describeFailure(err error) fields {
-	if c.rollback == nil {
+	if !c.isRolledBack {
 		return nil
 	}
 	if outcome, ok := err.(*OutcomeError); ok {
 		err = outcome.cause
 	}
-	failed := fields{"xid": c.xid, "branch": c.key.branch, "message": describeError(err), "refused": errors.Is(err, ErrRefused)}
-	maps.Copy(failed, c.rollback)
+	return describeFailedCall(fields{"xid": c.xid, "branch": c.key.branch}, c.read(), err)
+}
+
+// describeFailedCall completes the fields that identify an attempt.
+func describeFailedCall(failed fields, ended progress, err error) fields {
+	maps.Copy(failed, ended.describeRollback())
+	isRefused := errors.Is(err, ErrRefused)
+	failed["message"], failed["refused"] = describeError(err), isRefused || ended.failedStep.hasRefused
+	if _, isMismatch := errors.AsType[codeError](err); ended.failedStep.hasRefused && !isRefused {
+		failed["message"] = ended.failedStep.message
+	} else if isMismatch && !isRefused {
+		failed["stop"] = true
+	}
 	return fields{"failed": failed}
 }
 

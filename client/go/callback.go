@@ -79,7 +79,7 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 			isDone, result, err = s.queryCaller(ctx, key, theirs)
 		}
 	case name == processName:
-		hasUndone, err = s.serveProcess(ctx, r.Header, op, key, body)
+		hasUndone, err = op == "compensate", s.serveProcess(ctx, r.Header, op, key, body)
 	case declared == nil:
 		err = makeCodeError("this service has no step %s: declare it, or list it in FormerNames", name)
 	default:
@@ -91,9 +91,11 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 		w.Header().Set("Assent-Work", "none")
 	}
 	switch {
+	case err == errBusy:
+		http.Error(w, err.Error(), http.StatusTooManyRequests)
 	case err != nil:
 		s.config.getLogger().ErrorContext(ctx, "assent: a callback has failed", "op", op, "step", name, "xid", key.xid, "error", err)
-		http.Error(w, s.describeToCluster("the "+op+" of the step "+name, err), http.StatusInternalServerError)
+		http.Error(w, s.describeToCluster(describeCallback(name, op), err), http.StatusInternalServerError)
 	case result != nil:
 		writeJSON(w, http.StatusOK, fields{"step": "done", "result": storedResult{result}})
 	case isDone:
@@ -101,6 +103,13 @@ func (s *Service[Tx]) serveCallback(w http.ResponseWriter, r *http.Request, name
 	default:
 		writeJSON(w, http.StatusConflict, fields{"step": "absent"})
 	}
+}
+
+func describeCallback(name, op string) string {
+	if name == processName {
+		return "the function"
+	}
+	return "the " + op + " of the step " + name
 }
 
 // parseCallback returns a nil result if the call has none.
@@ -132,31 +141,25 @@ func (l *local[Tx]) readStepResult(ctx context.Context) (json.RawMessage, error)
 	return stored.Value, nil
 }
 
-// runCallback reports whether a compensation has committed, now or before.
+// runCallback runs a callback once. It reports whether a compensation has committed, now or before.
 func (s *Service[Tx]) runCallback(ctx context.Context, declared *step[Tx], op string, key rowKey, body []byte) (hasUndone bool, err error) {
 	stored, result, err := parseCallback(body)
 	if err != nil {
 		return false, err
 	}
-	return s.runGuarded(ctx, declared, op, key, stored, result)
-}
-
-// runGuarded runs a callback once.
-func (s *Service[Tx]) runGuarded(ctx context.Context, declared *step[Tx], op string, key rowKey, stored payload,
-	result json.RawMessage) (hasUndone bool, err error) {
 	callback, role, state := declared.cancel, roleCompensation, stateCompensated
 	if op == "confirm" && declared.confirm != nil {
 		callback, role, state = declared.confirm, roleConfirm, stateConfirmed
 	} else if op != "cancel" {
 		return false, errors.New("assent: the step has no such callback")
 	}
-	err = s.runLocal(ctx, localPlan{role, declared.isolation, key, row{state: stateBarred}}, func(ctx context.Context, l *local[Tx]) (err error) {
+	plan := localPlan{role: role, isolation: declared.isolation, key: key, initial: row{state: stateBarred}}
+	err = s.runLocal(ctx, plan, func(ctx context.Context, l *local[Tx]) (err error) {
 		found := l.found.state
 		hasUndone = role == roleCompensation && (found == stateCompensated || found == stateDone || (found == stateNone && declared.alwaysCompensate))
 		switch {
 		case found == state || (found == stateBarred && role == roleCompensation):
 			return nil
-		case found == stateNone && declared.isProcessUndo:
 		case found == stateNone && role == roleCompensation:
 			if err := l.checkLocation(ctx, stored.location); err != nil || !declared.alwaysCompensate {
 				return err
@@ -173,7 +176,7 @@ func (s *Service[Tx]) runGuarded(ctx context.Context, declared *step[Tx], op str
 			err = l.set(ctx, key, row{state: -state})
 		}
 		if err == nil {
-			err = callback(ctx, l.tx, stored.Argument, result, found == stateDone || declared.isProcessUndo)
+			err = callback(ctx, l.tx, stored.Argument, result, found == stateDone)
 		}
 		if err != nil {
 			return err

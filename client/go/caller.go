@@ -59,9 +59,9 @@ type caller[Tx any] struct {
 	table   guardTable // which holds that row
 
 	// The run of a process reports the end of its call, in place of a delegation, a conclusion and a rollback.
-	isCall   bool
-	result   json.RawMessage // of such a call
-	rollback fields          // the details of a rollback; nil unless the row is known never to commit
+	isCall       bool
+	result       json.RawMessage // of such a call
+	isRolledBack bool            // the row will never commit
 }
 
 // Transaction runs work in a database transaction, whose commit decides all steps that work calls with its
@@ -110,23 +110,24 @@ func (s *Service[Tx]) runCaller(ctx context.Context, options callerOptions, plan
 	if s.isClosing.Load() {
 		return &OutcomeError{outcome: ErrRolledBack, cause: errClosed}
 	}
-	return s.makeCaller(ctx, options).run(ctx, options, plan, work)
-}
-
-func (c *caller[Tx]) run(ctx context.Context, options callerOptions, plan localPlan, work func(context.Context, *local[Tx]) error) error {
+	c := s.makeCaller(ctx, options)
 	plan.role, plan.isolation = roleCaller, options.isolation
-	l, err := c.service.beginLocal(ctx, plan, c.transaction)
+	l, err := s.beginLocal(ctx, plan, c.transaction)
 	if err != nil {
-		c.rollback = fields{}
 		return &OutcomeError{c.xid, ErrRolledBack, err}
 	}
+	return c.run(ctx, l, work)
+}
+
+// run ends the local transaction.
+func (c *caller[Tx]) run(ctx context.Context, l *local[Tx], work func(context.Context, *local[Tx]) error) error {
 	c.local, c.monitor = l, l.monitor
 	defer func() {
 		if l.session != nil {
 			_ = c.rollBack(ctx, errPanic)
 		}
 	}()
-	err = work(&l.scope, l)
+	err := work(l.makeScope(ctx), l)
 	if ended := c.close(err); err == nil {
 		err = ended.failure
 	}
@@ -253,15 +254,13 @@ func (c *caller[Tx]) commit(ctx context.Context) error {
 func (c *caller[Tx]) rollBack(ctx context.Context, cause error) error {
 	c.close(cause)
 	cause = c.service.rollBackLocal(ctx, c.local, cause)
-	ended, body, outcome := c.read(), fields{}, ErrRolledBack
-	if ended.isHeuristic || errors.Is(cause, errEnded) {
-		body["outcome"], outcome = "HEURISTIC", ErrUnknown
+	ended := c.update(func(p *progress) { p.isHeuristic = p.isHeuristic || errors.Is(cause, errEnded) })
+	outcome := ErrRolledBack
+	if ended.isHeuristic {
+		outcome = ErrUnknown
 	}
-	if ended.failedBranch != "" {
-		body["failedBranch"], body["failure"] = ended.failedBranch, ended.failureMessage
-	}
-	if c.rollback = body; ended.mayHaveBegun && !c.isCall {
-		c.service.runDetached(ctx, func(ctx context.Context) { c.requestRollback(ctx, body) })
+	if c.isRolledBack = true; ended.mayHaveBegun && !c.isCall {
+		c.service.runDetached(ctx, func(ctx context.Context) { c.requestRollback(ctx, ended.describeRollback()) })
 	}
 	return &OutcomeError{c.xid, outcome, cause}
 }

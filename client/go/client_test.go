@@ -220,3 +220,15 @@ func TestATraceThatWouldFailARequestIsDropped(t *testing.T) {
 		}
 	}
 }
+
+func TestAStatusDoesNotWaitWhileTheClusterIsDown(t *testing.T) {
+	queries := make(chan string, 1000)
+	client, _ := NewClient(Config{Endpoints: []string{startNode(t, "aa", func(w http.ResponseWriter, r *http.Request) {
+		queries <- r.URL.RawQuery
+		refuseWith(503, "NO_LEADER")(w, r)
+	})}})
+	client.outage.begins = time.Now()
+	if err := client.awaitProcess(t.Context(), "order-7", time.Minute, nil); !hasCode(err, "NO_LEADER") || len(queries) != 1 || <-queries != "" {
+		t.Error(len(queries), err)
+	}
+}

@@ -44,11 +44,17 @@ func (s *Service[Tx]) consume(ctx context.Context, key rowKey, token int64, opti
 	if isJoined, err := s.joinCheck(ctx, work); isJoined {
 		return err
 	}
+	return s.runCallerOnce(ctx, options, localPlan{key: key, initial: row{-stateDone, token}}, work)
+}
+
+// runCallerOnce runs work unless the plan's row already has the state to which the work leads.
+func (s *Service[Tx]) runCallerOnce(ctx context.Context, options callerOptions, plan localPlan, work func(context.Context, Tx) error) error {
 	if _, err := s.locate(ctx); err != nil {
 		return err
 	}
-	return s.runCaller(ctx, options, localPlan{key: key, initial: row{-stateDone, token}}, func(ctx context.Context, l *local[Tx]) error {
-		if l.found.state == stateDone {
+	state := -plan.initial.state
+	return s.runCaller(ctx, options, plan, func(ctx context.Context, l *local[Tx]) error {
+		if l.found.state == state {
 			return nil
 		} else if l.found.state != stateNone {
 			return errContradicted
@@ -56,6 +62,6 @@ func (s *Service[Tx]) consume(ctx context.Context, key rowKey, token int64, opti
 		if err := work(ctx, l.tx); err != nil {
 			return err
 		}
-		return l.finish(ctx, stateDone, nil)
+		return l.finish(ctx, state, nil)
 	})
 }

@@ -14,6 +14,7 @@ type (
 	joinKey        struct{} // *JoinedRequest: the request which is being served
 	traceKey       struct{} // http.Header: that of the request which is being served
 	clusterKey     struct{} // cluster: replaces the real one in CheckSteps
+	revealKey      struct{} // **step: gets the declaration of the step that is called
 	checkKey       struct{} // bool: the context is that of the work of CheckSteps, which may open a transaction
 )
 

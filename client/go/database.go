@@ -33,6 +33,13 @@ type Database[Tx any] interface {
 	Unwrap(tx Tx) Executor
 }
 
+// LimitedDatabase is a Database that knows the size of the application's pool. A service lets that many processes make
+// calls at the same time, and otherwise ten.
+type LimitedDatabase interface {
+	// GetPoolSize returns 0 for a pool without a limit.
+	GetPoolSize() int
+}
+
 // BeginOptions describe a transaction of the library.
 type BeginOptions struct {
 	// IsCaller selects the application's pool. All other transactions use a second one, because callers hold their

@@ -14,7 +14,8 @@ var (
 	// ErrNoTransaction reports a step that was called without the context of a transaction or a joined request.
 	ErrNoTransaction = errors.New("assent: a step needs the context of Transaction or of a joined request")
 	// ErrRefused is what the action of HandleStep or Receive returns, or wraps, to decline its step.
-	// A call of a process declines in the same way, also through one of its steps.
+	// A call of a process declines in the same way, also through one of its steps, and the function of a process
+	// returns it to undo that process.
 	ErrRefused = errors.New("refused")
 	// ErrTimeout reports that a process has waited in vain.
 	ErrTimeout = errors.New("assent: the signal has not arrived in time")

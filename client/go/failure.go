@@ -63,12 +63,15 @@ func describeError(err error) string {
 	return shortenMessage(message[:min(len(message), space)] + ": " + hidden)
 }
 
-// codeError reports that the service's code does not fit what is stored. Only a deployment helps.
+// codeError reports that the service's code does not fit what is stored, or has a value that cannot be stored.
+// Only a deployment helps.
 type codeError struct{ error }
 
 func makeCodeError(format string, args ...any) error {
 	return codeError{fmt.Errorf("assent: "+format, args...)}
 }
+
+func (e codeError) Unwrap() error { return e.error }
 
 // describeToCluster returns the body of a failed callback's response. An error of the application may contain business
 // data, so only a test gets its text.

@@ -171,7 +171,7 @@ func (t *transaction) readResponse(id string, isSafe bool, status int, header ht
 			p.needsDecision, p.needsDelegation = true, p.needsDelegation || !t.isConfirmedBy(r.announced)
 		}
 		if form, _ := url.ParseQuery(r.failedStep); form.Has("branch") {
-			p.noteFailedStep(form.Get("branch"), form.Get("message"))
+			p.noteFailedStep(failedStep{form.Get("branch"), shortenMessage(form.Get("message")), form.Get("refused") == "true"})
 		}
 		if hasVote && (isSafe || !hasLeftNothing) {
 			p.noteClaim(id)

@@ -169,8 +169,12 @@ func (j *JoinedRequest) Vote(status int) (http.Header, *Refusal) {
 	if j.t.announcement != nil && !ended.needsDelegation {
 		header.Set(announcedHeader, j.t.announcement.Branch)
 	}
-	if ended.failedBranch != "" {
-		header.Set(failedStepHeader, encodeForm("branch", ended.failedBranch, "message", ended.failureMessage))
+	if step := ended.failedStep; step.branch != "" {
+		form := encodeForm("branch", step.branch, "message", step.message)
+		if step.hasRefused {
+			form += "&refused=true"
+		}
+		header.Set(failedStepHeader, form)
 	}
 	switch {
 	case ended.isHeuristic:

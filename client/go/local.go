@@ -14,7 +14,7 @@ import (
 // local is a database transaction, with what the guard and the outbox must know about it.
 type local[Tx any] struct {
 	tx       Tx
-	scope    scope // the context of the application's function, which an ORM also keeps for its hooks
+	global   *transaction // nil unless it is that of a caller
 	dialect  Dialect
 	executor Executor
 	session  Session  // nil if the application has begun the transaction, and after the end
@@ -36,6 +36,8 @@ type localPlan struct {
 	isolation sql.IsolationLevel
 	key       rowKey // unless it is empty, the transaction begins with the put of this row
 	initial   row
+	isInCall  bool // it is a step within a call of a process
+	isUndo    bool // it is a caller that undoes the start or a signal of a process
 }
 
 type role int
@@ -92,6 +94,9 @@ func (l *local[Tx]) readRow(ctx context.Context, columns []any, statement string
 	return found, err
 }
 
+// makeScope returns the context of the application's function, which an ORM also keeps for its hooks.
+func (l *local[Tx]) makeScope(ctx context.Context) context.Context { return &scope{ctx, l.global, l} }
+
 // findLocal returns the open transaction in whose function the context was given.
 func (s *Service[Tx]) findLocal(ctx context.Context) *local[Tx] {
 	if l, ok := ctx.Value(localKey{}).(*local[Tx]); ok {
@@ -104,8 +109,7 @@ func (s *Service[Tx]) findLocal(ctx context.Context) *local[Tx] {
 
 // beginLocal must be followed by rollBackLocal, unless it fails. Only a caller has a global transaction.
 func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan, global *transaction) (_ *local[Tx], err error) {
-	l := &local[Tx]{dialect: s.db.Dialect(), localPlan: plan}
-	l.scope = scope{ctx, global, l}
+	l := &local[Tx]{dialect: s.db.Dialect(), global: global, localPlan: plan}
 	if plan.role != roleLibrary {
 		l.monitor = &Monitor{dialect: l.dialect}
 	}
@@ -114,7 +118,7 @@ func (s *Service[Tx]) beginLocal(ctx context.Context, plan localPlan, global *tr
 	if plan.key.xid != "" && l.dialect == PostgreSQL {
 		options.First = new(first.makeStatement(plan.key, plan.initial))
 	}
-	if l.tx, l.session, err = s.db.Begin(&l.scope, options); err != nil {
+	if l.tx, l.session, err = s.db.Begin(l.makeScope(ctx), options); err != nil {
 		return nil, err
 	}
 	l.executor = s.db.Unwrap(l.tx)
@@ -200,8 +204,13 @@ func (s *Service[Tx]) runLocal(ctx context.Context, plan localPlan, work func(co
 	if err != nil {
 		return err
 	}
+	return s.completeLocal(ctx, l, work)
+}
+
+// completeLocal is runLocal for a transaction that has begun.
+func (s *Service[Tx]) completeLocal(ctx context.Context, l *local[Tx], work func(context.Context, *local[Tx]) error) (err error) {
 	defer func() { err = s.rollBackLocal(ctx, l, err) }()
-	if err := l.closeWork(ctx, work(&l.scope, l)); err != nil {
+	if err := l.closeWork(ctx, work(l.makeScope(ctx), l)); err != nil {
 		return err
 	}
 	return s.commitLocal(ctx, l)

@@ -14,9 +14,14 @@ import (
 const (
 	undoPrefix = "!undo:" // the leader discards the row with that of the step
 	parkPrefix = "!park:" // it parks the row instead
+	callPrefix = "!call:" // the row of the step leaves when its call commits; this may follow one of the others
 )
 
-const stateSent = stateConfirmed // of a marker
+// The states of a step's markers.
+const (
+	stateSent       = stateConfirmed
+	stateSentInCall = stateCompensated // only of the first
+)
 
 func (k rowKey) makeSentMarker() rowKey { return rowKey{k.xid, k.branch + "!sent"} }
 
@@ -40,8 +45,12 @@ func (l *local[Tx]) linkMessage(ctx context.Context, m *message) (isNeeded bool,
 }
 
 func (l *local[Tx]) linkStepMessage(ctx context.Context, m *message) error {
-	m.parent, m.parentBranch = &l.key.xid, &l.key.branch
-	_, err := l.put(ctx, l.key.makeSentMarker(), row{state: stateSent})
+	branch, state := l.key.branch, stateSent
+	if l.isInCall {
+		branch, state = callPrefix+branch, stateSentInCall
+	}
+	m.parent, m.parentBranch = &l.key.xid, &branch
+	_, err := l.put(ctx, l.key.makeSentMarker(), row{state: state})
 	if err == nil {
 		_, err = l.put(ctx, l.key.makeDestinationMarker(m.url), row{state: stateSent})
 	}
@@ -50,7 +59,7 @@ func (l *local[Tx]) linkStepMessage(ctx context.Context, m *message) error {
 
 func (l *local[Tx]) linkCompensationMessage(ctx context.Context, m *message) (isNeeded bool, err error) {
 	sent, err := l.put(ctx, l.key.makeSentMarker(), row{state: stateBarred})
-	if err != nil || sent.state != stateSent {
+	if err != nil || (sent.state != stateSent && sent.state != stateSentInCall) {
 		return true, err
 	}
 	prefix := undoPrefix
@@ -62,6 +71,9 @@ func (l *local[Tx]) linkCompensationMessage(ctx context.Context, m *message) (is
 			prefix = parkPrefix
 		}
 	}
+	if sent.state == stateSentInCall {
+		prefix += callPrefix
+	}
 	m.parent, m.parentBranch = &l.key.xid, new(prefix+l.key.branch)
-	return m.key != nil || prefix == parkPrefix, nil
+	return m.key != nil || prefix != undoPrefix, nil
 }

@@ -32,12 +32,17 @@ type Process[Tx, I, R any] struct {
 	tx       *Tx // nil unless WithTx has given one
 }
 
-// process is a declaration. Its functions take JSON, and the service's stepsMu protects undos.
+// process is a declaration. Its functions take JSON, and the service's stepsMu protects signals.
 type process[Tx any] struct {
 	name     string
 	version  int
 	function func(run *Run[Tx], input json.RawMessage) (result json.RawMessage, err error)
-	undos    map[string]storedCallback[Tx] // by signal, nil for one without an undo; that of the start has the name ""
+	signals  map[string]acceptedSignal[Tx] // the undo of the start has the name ""
+}
+
+type acceptedSignal[Tx any] struct {
+	undo       storedCallback[Tx] // may be nil
+	isHarmless bool
 }
 
 // ProcessOption changes the declaration of a process.
@@ -46,10 +51,12 @@ type ProcessOption func(*processOptions)
 type processOptions struct{ version int }
 
 // Version sets the number that Run.Version returns in the processes which this code starts. The default is 0.
+// An instance runs no process of a higher version than its own.
 func Version(version int) ProcessOption { return func(o *processOptions) { o.version = version } }
 
-// Process declares a function that may run for months. If it returns an error or is cancelled, the steps of its
-// calls are undone in reverse order.
+// Process declares a function that may run for months. The steps of its calls are undone in reverse order if it is
+// cancelled, or returns a decision: a *CallError, or an error that matches ErrRefused or ErrTimeout. Any other error, and
+// a panic, stops the process until the code is corrected or an operator acts.
 //
 // The function runs again from its beginning whenever it can go on, and Run then repeats the outcomes of the earlier
 // operations. It must therefore depend only on its input and those outcomes, and have effects only within calls.
@@ -60,7 +67,7 @@ func (s *Service[Tx]) Process[I, R any](name string, function func(*Run[Tx], I) 
 	for _, option := range options {
 		option(&collected)
 	}
-	declared := &process[Tx]{name: name, version: collected.version, undos: map[string]storedCallback[Tx]{}}
+	declared := &process[Tx]{name: name, version: collected.version, signals: map[string]acceptedSignal[Tx]{}}
 	declared.function = func(run *Run[Tx], input json.RawMessage) (json.RawMessage, error) {
 		result, err := function(run, run.decodeValue[I]("the input", input))
 		if err != nil {
@@ -78,58 +85,81 @@ func (s *Service[Tx]) Process[I, R any](name string, function func(*Run[Tx], I) 
 }
 
 // OnUndo declares the function that undoes what was committed with the start. It runs last when a process is undone,
-// also if that has never run, and follows the rules of a step's compensation.
+// also if that has never run. Like the work of Service.Transaction it may call steps and other services, and it is
+// repeated until it commits.
 func (p *Process[Tx, I, R]) OnUndo(undo func(ctx context.Context, tx Tx, input I) error) *Process[Tx, I, R] {
-	return p.declareUndo("", decodeCall(func(ctx context.Context, tx Tx, call Call[I, struct{}]) error {
+	return p.declare("", acceptedSignal[Tx]{undo: decodeCall(func(ctx context.Context, tx Tx, call Call[I, struct{}]) error {
 		return undo(ctx, tx, call.Argument)
-	}))
+	})})
 }
 
-// Accept declares a signal. Its undo runs if the process is undone, or ends without having used the signal. With a nil
-// undo, an unused signal gives the process the outcome HEURISTIC. Accept panics if the name is invalid or taken.
+// Accept declares a signal. Its undo runs like that of OnUndo if the process is undone, or ends without having used the
+// signal. With a nil undo, an unused signal gives the process the outcome HEURISTIC. Accept panics if the name is invalid
+// or taken.
 func (p *Process[Tx, I, R]) Accept[V any](signal Signal[V], undo func(ctx context.Context, tx Tx, input I, value V) error) *Process[Tx, I, R] {
-	if !namePattern.MatchString(string(signal)) {
-		panic(fmt.Sprintf("assent: the name %q of a signal has more than letters, digits and ._-", signal))
+	var accepted acceptedSignal[Tx]
+	if undo != nil {
+		accepted.undo = decodeCall(func(ctx context.Context, tx Tx, call Call[I, V]) error {
+			return undo(ctx, tx, call.Argument, call.Result)
+		})
 	}
-	if undo == nil {
-		return p.declareUndo(string(signal), nil)
-	}
-	return p.declareUndo(string(signal), decodeCall(func(ctx context.Context, tx Tx, call Call[I, V]) error {
-		return undo(ctx, tx, call.Argument, call.Result)
-	}))
+	return p.declareSignal(string(signal), accepted)
 }
 
-func (p *Process[Tx, I, R]) declareUndo(signal string, undo storedCallback[Tx]) *Process[Tx, I, R] {
+// AcceptHarmless is Accept for a signal that is discarded if it stays unused, such as a second click on an approval.
+func (p *Process[Tx, I, R]) AcceptHarmless[V any](signal Signal[V]) *Process[Tx, I, R] {
+	return p.declareSignal(string(signal), acceptedSignal[Tx]{isHarmless: true})
+}
+
+func (p *Process[Tx, I, R]) declareSignal(name string, accepted acceptedSignal[Tx]) *Process[Tx, I, R] {
+	if !namePattern.MatchString(name) {
+		panic(fmt.Sprintf("assent: the name %q of a signal has more than letters, digits and ._-", name))
+	}
+	return p.declare(name, accepted)
+}
+
+func (p *Process[Tx, I, R]) declare(name string, accepted acceptedSignal[Tx]) *Process[Tx, I, R] {
 	p.service.stepsMu.Lock()
 	defer p.service.stepsMu.Unlock()
-	if _, isTaken := p.declared.undos[signal]; isTaken {
+	if _, isTaken := p.declared.signals[name]; isTaken {
 		panic("assent: the process " + p.declared.name + " declares a signal, or the undo of its start, twice")
 	}
-	undos := maps.Clone(p.declared.undos) // readers keep the map without the lock
-	undos[signal] = undo
-	p.declared.undos = undos
+	signals := maps.Clone(p.declared.signals) // readers keep the map without the lock
+	signals[name] = accepted
+	p.declared.signals = signals
 	return p
 }
 
-func (s *Service[Tx]) findProcess(name string) *process[Tx] {
+// findProcess fails unless this instance may run a process of that name and version.
+func (s *Service[Tx]) findProcess(name string, version int) (*process[Tx], error) {
 	s.stepsMu.RLock()
 	defer s.stepsMu.RUnlock()
-	return s.processes[name]
+	declared := s.processes[name]
+	if declared == nil {
+		return nil, makeCodeError("this service declares no process %s", name)
+	} else if version > declared.version {
+		return nil, makeCodeError("the process has the version %d, but this instance declares the version %d", version, declared.version)
+	}
+	return declared, nil
 }
 
-func (s *Service[Tx]) listUndos(declared *process[Tx]) map[string]storedCallback[Tx] {
+func (s *Service[Tx]) listSignals(declared *process[Tx]) map[string]acceptedSignal[Tx] {
 	s.stepsMu.RLock()
 	defer s.stepsMu.RUnlock()
-	return declared.undos
+	return declared.signals
 }
 
 // describeSignal returns the members of a signal that its start, its requests and its waits have in common.
 func (s *Service[Tx]) describeSignal(declared *process[Tx], name string) (fields, error) {
-	undo, isDeclared := s.listUndos(declared)[name]
+	accepted, isDeclared := s.listSignals(declared)[name]
 	if !isDeclared || name == "" {
 		return nil, fmt.Errorf("assent: the process %s has no signal %q: declare it with Accept", declared.name, name)
 	}
-	return fields{"name": name, "hasUndo": undo != nil}, nil
+	members := fields{"name": name, "hasUndo": accepted.undo != nil}
+	if accepted.isHarmless {
+		members["harmless"] = true
+	}
+	return members, nil
 }
 
 // WithTx returns a Process whose Start, Signal and Cancel take effect if and only if tx commits. The context of one of
@@ -138,7 +168,9 @@ func (p *Process[Tx, I, R]) WithTx(tx Tx) *Process[Tx, I, R] {
 	return &Process[Tx, I, R]{p.service, p.declared, &tx}
 }
 
-// Start begins the process with that id, which has up to 120 bytes. If that process exists, Start changes nothing.
+// Start begins the process with that id, which has up to 120 bytes. A repetition with the same input changes
+// nothing. Another input, or an id whose process was undone, gets the code EXISTS; within a transaction, that start is
+// parked instead.
 func (p *Process[Tx, I, R]) Start(ctx context.Context, id string, input I) error {
 	s := p.service
 	stored, err := encodeProcessValue("the input of the process "+p.declared.name, input)
@@ -148,14 +180,14 @@ func (p *Process[Tx, I, R]) Start(ctx context.Context, id string, input I) error
 	if err != nil {
 		return err
 	}
-	undos, signals := s.listUndos(p.declared), []fields{}
-	for _, name := range slices.Sorted(maps.Keys(undos)) {
+	accepted, signals := s.listSignals(p.declared), []fields{}
+	for _, name := range slices.Sorted(maps.Keys(accepted)) {
 		if signal, err := s.describeSignal(p.declared, name); err == nil {
 			signals = append(signals, signal)
 		}
 	}
 	body := fields{"name": p.declared.name, "version": p.declared.version, "url": s.config.URL + callbackPath + processName,
-		"signingKey": s.makeSigningKey(processName, id), "input": stored, "hasUndo": undos[""] != nil, "signals": signals}
+		"signingKey": s.makeSigningKey(processName, id), "input": stored, "hasUndo": accepted[""].undo != nil, "signals": signals}
 	if s.config.Application != "" {
 		body["owner"] = s.config.Application
 	}
@@ -222,12 +254,13 @@ func (p *Process[Tx, I, R]) submit(ctx context.Context, verb, id string, body fi
 	return s.send(ctx, request{method: http.MethodPost, path: "/process/" + verb, body: body, isShared: verb == "start"})
 }
 
-// ProcessState is the progress of a process. Its Status is ACTIVE until the function has returned or is cancelled.
+// ProcessState is the progress of a process. Its Status is ACTIVE until the function has returned or is
+// cancelled, or SUSPENDED while it waits for an operator.
 type ProcessState[R any] struct {
 	State
 	Name    string
 	Version int
-	Result  R      // once the function has returned it
+	Result  R      // once the function has returned it; zero if an operator has finished the process
 	Error   string // the last one, such as the failure of a call that will be repeated
 	Journal []JournalEntry
 	Current *Operation // nil unless a call or a wait is open
@@ -250,7 +283,7 @@ type JournalEntry struct {
 }
 
 // Status returns the state of the process, after waiting up to wait for its end. The error has the code TXN_NOT_FOUND
-// if the cluster does not know it by then.
+// if the cluster does not know it by then. While the cluster is down, Status fails without waiting.
 func (p *Process[Tx, I, R]) Status(ctx context.Context, id string, wait time.Duration) (state ProcessState[R], err error) {
 	var found struct {
 		ProcessState[R]
@@ -274,11 +307,11 @@ func (c *Client) awaitProcess(ctx context.Context, id string, wait time.Duration
 	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
 		var view json.RawMessage
 		var state State
-		err := c.send(ctx, request{method: http.MethodGet, path: "/process/" + url.PathEscape(id), wait: min(time.Until(end), maxWait), data: &view})
+		err := c.readStatus(ctx, "/process/"+url.PathEscape(id), min(time.Until(end), maxWait), &view)
 		if err == nil {
 			err = json.Unmarshal(view, &state)
 		}
-		isPending := hasCode(err, "TXN_NOT_FOUND") || (err == nil && state.Status != "COMMITTED" && state.Status != "ROLLED_BACK")
+		isPending := hasCode(err, "TXN_NOT_FOUND") || (err == nil && !slices.Contains([]string{"COMMITTED", "ROLLED_BACK", "STOPPED"}, state.Status))
 		if !isPending || time.Until(end) <= 0 {
 			if err != nil {
 				return err

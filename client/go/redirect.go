@@ -2,6 +2,7 @@ package assent
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 
 	"assent/internal/hook"
@@ -42,6 +43,7 @@ func (s *Service[Tx]) reconfigure(config Config, nodes []string, target *hook.Ta
 	s.nextLocateMs.Store(0)
 	s.clusterRow.forget()
 	s.table.forget()
+	s.getRunSlots = sync.OnceValue(s.makeRunSlots) // a channel must stay within its bubble of testing/synctest
 	s.isReachable.Store(target != nil && len(nodes) > 0)
 	if s.isRecording() {
 		s.table.value.Store(&outboxTable{target.RecordingTable, "recorded-"})

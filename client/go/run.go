@@ -21,15 +21,17 @@ const misuseMessage = "an operation of the process was used within a call, or by
 // An operation that cannot go on, such as a wait for a signal that has not arrived, does not return. It ends the run
 // with runtime.Goexit, so deferred functions run each time and must not stand for the end of the process.
 type Run[Tx any] struct {
-	service          *Service[Tx]
-	declared         *process[Tx]
-	ctx              context.Context
-	xid, incarnation string
-	version          int
-	began            time.Time
-	exited           chan struct{} // gets a value when the function has returned, or an operation has ended its goroutine
-	isMisused        atomic.Bool
-	nowMs            atomic.Int64
+	service                 *Service[Tx]
+	declared                *process[Tx]
+	ctx                     context.Context
+	xid, incarnation        string
+	version                 int
+	startID                 string // with the position and the round, it identifies a call of one step
+	round, firstNewPosition int    // the cluster gives only the round of that position
+	began                   time.Time
+	exited                  chan struct{} // gets a value when the function has returned, or an operation has ended its goroutine
+	isMisused               atomic.Bool
+	nowMs                   atomic.Int64
 
 	mu        sync.Mutex // held during an operation
 	journal   []JournalEntry
@@ -37,15 +39,17 @@ type Run[Tx any] struct {
 	committed fields // the last call, until the cluster has been told
 	last      fields // the request that ends the run
 	isStopped bool
+	hasSlot   bool
+	isBusy    bool // it has stopped for lack of a slot
 }
 
 // processCallback is the body of a run or an undo.
 type processCallback struct {
-	Name, Signal string
-	Version      int
-	Input, Value json.RawMessage
-	StartedMs    int64
-	Journal      []JournalEntry
+	Name, Signal, StartID string
+	Version, Round        int
+	Input, Value          json.RawMessage
+	StartedMs             int64
+	Journal               []JournalEntry
 }
 
 // ID returns the id with which the process was started.
@@ -186,8 +190,15 @@ func makeStop(message string) fields {
 	return fields{"stop": fields{"message": shortenMessage(message)}}
 }
 
-func makeFailure(err error) fields {
-	return fields{"end": fields{"failure": describeError(err)}}
+// describeEnd takes the error that the function has returned. Only a decision undoes a process; after a mistake in its
+// code, it waits for the correction.
+func (r *Run[Tx]) describeEnd(err error) fields {
+	if _, isFailedCall := errors.AsType[*CallError](err); isFailedCall || errors.Is(err, ErrRefused) || errors.Is(err, ErrTimeout) {
+		return fields{"end": fields{"failure": describeError(err)}}
+	}
+	r.service.config.getLogger().ErrorContext(r.ctx, "assent: a process has stopped; an error that matches ErrRefused would undo it",
+		"xid", r.xid, "error", err)
+	return makeStop(describeError(fmt.Errorf("at position %d, the function has returned an error: %w", r.position, err)))
 }
 
 // post sends an operation at the journal's end. If that is refused, it may return a request to send in its place.
@@ -199,9 +210,7 @@ func (r *Run[Tx]) post(body fields, data any) (replacement fields, err error) {
 	err = r.service.send(r.ctx, request{method: http.MethodPost, path: "/process/advance", body: body, data: data, isUrgent: true,
 		isShared: true})
 	switch {
-	case hasCode(err, "LIMIT"):
-		return makeFailure(err), err
-	case hasCode(err, "INVALID"):
+	case hasCode(err, "LIMIT") || hasCode(err, "TOO_LARGE") || hasCode(err, "INVALID"):
 		return makeStop(err.Error()), err
 	case err != nil && !hasCode(err, "CONFLICT") && !hasCode(err, "TXN_DECIDED"):
 		r.service.config.getLogger().WarnContext(r.ctx, "assent: a run of a process has stopped", "xid", r.xid, "error", err)
@@ -239,11 +248,11 @@ func (r *Run[Tx]) execute(input json.RawMessage) {
 	defer r.mu.Unlock()
 	switch {
 	case r.position < len(r.journal) && err != nil:
-		r.setLast(makeStop(r.describeMismatch("fails: " + err.Error())))
+		r.setLast(makeStop(r.describeMismatch("fails: " + describeError(err))))
 	case r.position < len(r.journal):
 		r.setLast(makeStop(r.describeMismatch("returns")))
 	case err != nil:
-		r.setLast(makeFailure(err))
+		r.setLast(r.describeEnd(err))
 	default:
 		r.setLast(fields{"end": fields{"result": result}})
 	}
@@ -253,6 +262,10 @@ func (r *Run[Tx]) execute(input json.RawMessage) {
 func (r *Run[Tx]) finish() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	defer r.releaseSlot()
+	if r.isBusy {
+		return errBusy
+	}
 	if r.isMisused.Load() {
 		r.setLast(makeStop(misuseMessage))
 	}
@@ -261,7 +274,7 @@ func (r *Run[Tx]) finish() error {
 	if last == nil && r.committed != nil {
 		last = fields{}
 	}
-	const mostRequests = 3 // an end that exceeds a limit, the failure in its place, and a stop
+	const mostRequests = 2 // one that is refused, and the stop in its place
 	for i := 0; last != nil && i < mostRequests; i++ {
 		last, _ = r.post(last, nil)
 	}
@@ -271,45 +284,46 @@ func (r *Run[Tx]) finish() error {
 	return nil
 }
 
-// serveProcess runs the function of a process, or an undo. It reports whether an undo has committed, now or before.
-func (s *Service[Tx]) serveProcess(ctx context.Context, header http.Header, op string, key rowKey, body []byte) (hasUndone bool, err error) {
+// serveProcess runs the function of a process, or an undo.
+func (s *Service[Tx]) serveProcess(ctx context.Context, header http.Header, op string, key rowKey, body []byte) error {
 	var given processCallback
 	if err := json.Unmarshal(body, &given); err != nil {
-		return false, err
+		return err
 	}
-	declared := s.findProcess(given.Name)
-	if op == "compensate" {
+	declared, mismatch := s.findProcess(given.Name, given.Version)
+	if op == "compensate" && mismatch != nil {
+		return mismatch
+	} else if op == "compensate" {
 		return s.undoProcess(ctx, declared, key, given)
 	} else if op != "callback" {
-		return false, errors.New("assent: a process has no such callback")
+		return errors.New("assent: a process has no such callback")
 	}
 	s.activity.begin()
 	defer s.activity.end()
 	if s.isClosing.Load() {
-		return false, errClosed
+		return errClosed
 	}
 	r := &Run[Tx]{service: s, declared: declared, ctx: context.WithoutCancel(ctx), xid: key.xid, incarnation: header.Get("Assent-Incarnation"),
-		version: given.Version, began: time.Now(), exited: make(chan struct{}, 1), journal: given.Journal}
+		version: given.Version, startID: given.StartID, round: given.Round, firstNewPosition: len(given.Journal), began: time.Now(),
+		exited: make(chan struct{}, 1), journal: given.Journal}
 	r.nowMs.Store(given.StartedMs)
-	if declared == nil {
-		r.setLast(makeStop("this service declares no process " + given.Name))
+	if mismatch != nil {
+		r.setLast(makeStop(mismatch.Error()))
 	} else {
 		go r.execute(given.Input)
 		<-r.exited
 	}
-	return false, r.finish()
+	return r.finish()
 }
 
-func (s *Service[Tx]) undoProcess(ctx context.Context, declared *process[Tx], key rowKey, given processCallback) (hasUndone bool, err error) {
-	undo := &step[Tx]{stepOptions: stepOptions{alwaysCompensate: true}, isProcessUndo: true}
-	if declared != nil {
-		undo.cancel = s.listUndos(declared)[given.Signal]
+// undoProcess runs the undo of a start or a signal once, as a caller.
+func (s *Service[Tx]) undoProcess(ctx context.Context, declared *process[Tx], key rowKey, given processCallback) error {
+	undo := s.listSignals(declared)[given.Signal].undo
+	if undo == nil {
+		return makeCodeError("the process %s no longer declares this undo", given.Name)
 	}
-	if undo.cancel == nil {
-		return false, fmt.Errorf("assent: this service lacks the process %s, or the undo of its start or signal %q", given.Name, given.Signal)
-	}
-	if _, err := s.locate(ctx); err != nil {
-		return false, err
-	}
-	return s.runGuarded(ctx, undo, "cancel", key, payload{Argument: given.Input}, given.Value)
+	plan := localPlan{key: key, initial: row{state: -stateCompensated}, isUndo: true}
+	return s.runCallerOnce(ctx, callerOptions{}, plan, func(ctx context.Context, tx Tx) error {
+		return undo(ctx, tx, given.Input, given.Value, true)
+	})
 }

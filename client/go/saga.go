@@ -75,8 +75,20 @@ func (c *Client) Submit(ctx context.Context, plan Plan, wait time.Duration) (sta
 // Status returns the state of a transaction or saga, after waiting up to wait for its end. The error has the code
 // TXN_NOT_FOUND if the cluster does not know it, which is so for every caller without a step.
 func (c *Client) Status(ctx context.Context, xid string, wait time.Duration) (state State, err error) {
-	err = c.send(ctx, request{method: http.MethodGet, path: "/transaction/status/" + url.PathEscape(xid), wait: wait, data: &state})
+	err = c.readStatus(ctx, "/transaction/status/"+url.PathEscape(xid), wait, &state)
 	return state, err
+}
+
+// readStatus fails quickly in an outage. It then first asks without waiting, since a wait would outlast the short attempt.
+func (c *Client) readStatus(ctx context.Context, path string, wait time.Duration, data any) error {
+	r := request{method: http.MethodGet, path: path, data: data, isUrgent: true}
+	if wait > 0 && c.outage.isDown() {
+		if err := c.send(ctx, r); err != nil && c.outage.isDown() {
+			return err
+		}
+	}
+	r.wait = wait
+	return c.send(ctx, r)
 }
 
 // Start starts a saga through the outbox, if and only if tx commits, and returns its xid. The plan has none.

@@ -22,6 +22,8 @@ type Service[Tx any] struct {
 	steps     map[string]*step[Tx] // by their present and former names
 	processes map[string]*process[Tx]
 
+	getRunSlots func() chan struct{} // has a value for each run that makes calls
+
 	guardTable   cached[guardTable]
 	nextLocateMs atomic.Int64
 	clusterRow   cached[rowKey]
@@ -45,6 +47,7 @@ func NewService[Tx any](db Database[Tx], config Config) (*Service[Tx], error) {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &Service[Tx]{Client: client, db: db, steps: map[string]*step[Tx]{}, processes: map[string]*process[Tx]{},
 		probeNow: make(chan struct{}, 1), stop: stop}
+	s.getRunSlots = sync.OnceValue(s.makeRunSlots) // the application may still limit its pool
 	if len(client.nodes) > 0 {
 		s.background.start(func() { s.probeURL(ctx) })
 		s.background.start(func() { s.pruneRegularly(ctx) })

@@ -30,6 +30,7 @@ type sqlDatabase[Tx any] struct {
 }
 
 func (d *sqlDatabase[Tx]) Dialect() Dialect      { return d.dialect }
+func (d *sqlDatabase[Tx]) GetPoolSize() int      { return d.callers.Stats().MaxOpenConnections }
 func (d *sqlDatabase[Tx]) Unwrap(tx Tx) Executor { return sqlExecutor{d.unwrap(tx)} }
 
 func (d *sqlDatabase[Tx]) Begin(ctx context.Context, options BeginOptions) (tx Tx, _ Session, err error) {

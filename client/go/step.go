@@ -57,7 +57,7 @@ func (s *Service[Tx]) StepID(ctx context.Context) string {
 	switch l := s.findLocal(ctx); {
 	case l == nil || l.key.xid == "":
 		return ""
-	case l.role == roleDelivery || l.role == roleCaller: // other sagas or messages have the same branch
+	case l.role == roleDelivery || (l.role == roleCaller && !l.isUndo): // other sagas or messages have the same branch
 		return "step-" + signLines(l.key.xid, l.key.branch)[:32]
 	default:
 		return l.key.branch
@@ -67,8 +67,9 @@ func (s *Service[Tx]) StepID(ctx context.Context) string {
 type step[Tx any] struct {
 	stepOptions
 	keepsResult     bool
-	isProcessUndo   bool // it undoes a start or a signal, which has no row and belongs to no database
+	code            uintptr // of the function that calls it
 	confirm, cancel storedCallback[Tx]
+	try             func(ctx context.Context, tx Tx, argument json.RawMessage) (result json.RawMessage, err error) // for Run.Step
 }
 
 // storedCallback takes the JSON of the argument and the result.
@@ -103,10 +104,11 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 	for _, option := range options {
 		option(&declared.stepOptions)
 	}
-	s.declare(declared)
-	return func(ctx context.Context, argument A) (result R, err error) {
+	declared.try = adaptTry(name, try)
+	call := func(ctx context.Context, argument A) (result R, err error) {
 		t := findTransaction(ctx)
 		if t == nil {
+			revealStep(ctx, declared)
 			return result, ErrNoTransaction
 		}
 		err = t.runStep(func() error {
@@ -123,6 +125,9 @@ func TCC[Tx, A, R any](s *Service[Tx], name string, try func(context.Context, Tx
 		})
 		return result, err
 	}
+	declared.code = reflect.ValueOf(call).Pointer()
+	s.declare(declared)
+	return call
 }
 
 func hasResult[R any]() bool { return reflect.TypeFor[R]().Size() > 0 }
@@ -142,7 +147,7 @@ func decodeCallAs[Tx, A, R any](argumentForm, resultForm json.Options, callback 
 		}
 		if hasCommitted {
 			if err := decodeValue(result, &call.Result, resultForm); err != nil {
-				return makeCodeError("the stored result does not fit its type: %w", err)
+				return makeCodeError("the stored result or signal does not fit its type: %w", err)
 			}
 		}
 		return callback(ctx, tx, call)
@@ -168,13 +173,14 @@ func (s *Service[Tx]) runStep(ctx context.Context, t *transaction, declared *ste
 		return err
 	}
 	stored := &payload{table.location, argument}
-	key, err := t.registerStep(ctx, func(branch string) *registration { return s.describeStep(declared, stored, branch) })
+	key, isInCall, err := t.registerStep(ctx, func(branch string) *registration { return s.describeStep(declared, stored, branch) })
 	if err != nil {
 		return err
 	}
 	ctx, cancel := t.limit(ctx) // the step may wait for a lock of its own caller
 	defer cancel()
-	err = s.runLocal(ctx, localPlan{roleStep, declared.isolation, key, row{state: -stateDone}}, func(ctx context.Context, l *local[Tx]) error {
+	plan := localPlan{role: roleStep, isolation: declared.isolation, key: key, initial: row{state: -stateDone}, isInCall: isInCall}
+	err = s.runLocal(ctx, plan, func(ctx context.Context, l *local[Tx]) error {
 		if l.found.state != stateNone {
 			return fmt.Errorf("assent: the step %s was cancelled before it could run", declared.names[0])
 		}
@@ -194,7 +200,7 @@ func (s *Service[Tx]) runStep(ctx context.Context, t *transaction, declared *ste
 	})
 	if err != nil {
 		t.update(func(p *progress) {
-			p.noteFailedStep(key.branch, describeError(err))
+			p.noteFailedStep(failedStep{key.branch, describeError(err), errors.Is(err, ErrRefused)})
 			p.isHeuristic = p.isHeuristic || errors.Is(err, errEnded)
 		})
 	}

@@ -83,7 +83,7 @@ func (s *Service[Tx]) joinCheck(ctx context.Context, work func(context.Context, 
 	if l == nil || l.role != roleCaller {
 		return false, nil
 	}
-	t := l.scope.transaction
+	t := l.global
 	if err = work(context.WithValue(ctx, checkKey{}, false), l.tx); err == nil {
 		err = t.read().failure
 	}

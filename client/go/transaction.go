@@ -73,6 +73,7 @@ type registered struct {
 	XID          string `json:"xid"`
 	Incarnation  string `json:"incarnation"`
 	CallerBranch string `json:"callerBranch"`
+	IsInCall     bool   `json:"inCall"` // of a process
 }
 
 // progress is what has happened in a transaction.
@@ -95,8 +96,13 @@ type progress struct {
 	requests        int      // so far
 	unclaimed       []string // the ids of the requests of which an unseen copy may run a step, including those in flight
 	failure         error
-	failedBranch    string
-	failureMessage  string
+	failedStep      failedStep // the first one, here or in a called service
+}
+
+// failedStep has no branch unless a registered step has failed.
+type failedStep struct {
+	branch, message string
+	hasRefused      bool
 }
 
 func findTransaction(ctx context.Context) *transaction {
@@ -134,10 +140,22 @@ func (p *progress) fail(err error) {
 	}
 }
 
-func (p *progress) noteFailedStep(branch, message string) {
-	if p.failedBranch == "" {
-		p.failedBranch, p.failureMessage = branch, shortenMessage(message)
+func (p *progress) noteFailedStep(step failedStep) {
+	if p.failedStep.branch == "" {
+		p.failedStep = step
 	}
+}
+
+// describeRollback returns the fields that a rollback and the failure of a process's call have in common.
+func (p *progress) describeRollback() fields {
+	body := fields{}
+	if p.isHeuristic {
+		body["outcome"] = "HEURISTIC"
+	}
+	if p.failedStep.branch != "" {
+		body["failedBranch"], body["failure"] = p.failedStep.branch, p.failedStep.message
+	}
+	return body
 }
 
 // noteBegin records that the cluster knows the transaction.
@@ -231,9 +249,9 @@ func (t *transaction) register(ctx context.Context, body *registration) (respons
 	return response, err
 }
 
-// registerStep returns the key of the step's guard row. The first step of a joined request has that request's id as
-// its branch, so the cluster refuses a repetition.
-func (t *transaction) registerStep(ctx context.Context, describe func(branch string) *registration) (key rowKey, err error) {
+// registerStep returns the key of the step's guard row, and whether it belongs to a process's call. The first step of
+// a joined request has that request's id as its branch, so the cluster refuses a repetition.
+func (t *transaction) registerStep(ctx context.Context, describe func(branch string) *registration) (key rowKey, isInCall bool, err error) {
 	t.firstStep.Lock()
 	if t.requestID == "" || t.hasFirstStep {
 		t.firstStep.Unlock()
@@ -254,7 +272,7 @@ func (t *transaction) registerStep(ctx context.Context, describe func(branch str
 		p.hasStoredQuery = p.hasStoredQuery || isConfirmed
 		p.needsDelegation = p.needsDelegation || !isConfirmed
 	})
-	return rowKey{response.XID, key.branch}, err
+	return rowKey{response.XID, key.branch}, response.IsInCall, err
 }
 
 func (t *transaction) isConfirmedBy(callerBranch string) bool {

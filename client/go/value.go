@@ -75,9 +75,9 @@ func encodeResult[R any](result R, form json.Options) (json.RawMessage, R, error
 func encodeProcessValue[T any](subject string, value T) (json.RawMessage, error) {
 	stored, _, err := encodeValue(value, storedForm)
 	if err != nil {
-		return nil, fmt.Errorf("assent: %s: %w", subject, err)
+		return nil, makeCodeError("%s: %w", subject, err)
 	} else if len(stored) > maxResultBytes {
-		return nil, fmt.Errorf("assent: %s has more than 64 KiB as JSON", subject)
+		return nil, makeCodeError("%s has more than 64 KiB as JSON", subject)
 	}
 	return stored, nil
 }

@@ -41,6 +41,8 @@ func (d *Database) Close() { d.steps.Close() }
 
 func (d *Database) Dialect() assent.Dialect { return assent.PostgreSQL }
 
+func (d *Database) GetPoolSize() int { return int(d.callers.Stat().MaxConns()) }
+
 func (d *Database) Unwrap(tx pgx.Tx) assent.Executor {
 	if ours, ok := tx.(*handle); ok {
 		return executor{&ours.session.root}

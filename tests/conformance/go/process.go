@@ -1,30 +1,37 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"os"
+	"strings"
 	"time"
 
 	"assent"
 )
 
 type script struct {
-	ID     string      `json:"id"`
-	Script []operation `json:"script"`
+	ID          string         `json:"id"`
+	Script      []operation    `json:"script"`
+	UndoActions []action       `json:"undoActions,omitempty"`
+	Retired     assent.Removed `json:"retired,omitzero"`
 }
 
 type operation struct {
-	Op        string   `json:"op"`
-	Name      string   `json:"name,omitempty"`
-	Actions   []action `json:"actions,omitempty"`
-	RetryMs   *int64   `json:"retryMs,omitempty"`
-	TimeoutMs *int64   `json:"timeoutMs,omitempty"`
-	Ms        int64    `json:"ms,omitempty"`
-	UntilMs   int64    `json:"untilMs,omitempty"`
-	Catch     bool     `json:"catch,omitempty"`
-	Swallow   bool     `json:"swallow,omitempty"`
+	Op          string   `json:"op"`
+	Name        string   `json:"name,omitempty"`
+	Actions     []action `json:"actions,omitempty"`
+	Action      action   `json:"action,omitzero"`
+	Result      string   `json:"result,omitempty"`
+	ResultBytes int      `json:"resultBytes,omitempty"`
+	RetryMs     *int64   `json:"retryMs,omitempty"`
+	TimeoutMs   *int64   `json:"timeoutMs,omitempty"`
+	Ms          int64    `json:"ms,omitempty"`
+	UntilMs     int64    `json:"untilMs,omitempty"`
+	Catch       bool     `json:"catch,omitempty"`
+	Swallow     bool     `json:"swallow,omitempty"`
 }
 
 // command is the body of /process, and part of an action.
@@ -39,6 +46,7 @@ type command struct {
 const (
 	paid     assent.Signal[string] = "paid"
 	approval assent.Signal[string] = "approval"
+	nudge    assent.Signal[string] = "nudge"
 )
 
 func toDuration(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
@@ -47,10 +55,10 @@ func (s *shop[Tx]) declareProcess() {
 	s.script = s.service.Process("script", func(run *assent.Run[Tx], input script) ([]string, error) {
 		return s.runScript(run, input.ID, input.Script)
 	}, assent.Version(1))
-	s.script.Accept(approval, nil).Accept(paid, func(ctx context.Context, tx Tx, input script, value string) error {
+	s.script.Accept(approval, nil).AcceptHarmless(nudge).Accept(paid, func(ctx context.Context, tx Tx, input script, value string) error {
 		return s.record(ctx, tx, action{ID: input.ID}, "refund:"+value)
 	}).OnUndo(func(ctx context.Context, tx Tx, input script) error {
-		return s.record(ctx, tx, action{ID: input.ID}, "unstart")
+		return s.recordAndRun(ctx, tx, request{ID: input.ID, Actions: input.UndoActions}, "unstart")
 	})
 }
 
@@ -89,6 +97,10 @@ func (s *shop[Tx]) runOperation(run *assent.Run[Tx], id string, o operation) (st
 	switch {
 	case o.Op == "call":
 		return s.runCall(run, id, o)
+	case o.Op == "step":
+		return s.runStep(run, o)
+	case o.Op == "refuse":
+		return "", refusal("the process was told to refuse")
 	case o.Op == "wait" && o.TimeoutMs != nil:
 		return run.WaitFor(assent.Signal[string](o.Name), toDuration(*o.TimeoutMs))
 	case o.Op == "wait":
@@ -103,20 +115,35 @@ func (s *shop[Tx]) runOperation(run *assent.Run[Tx], id string, o operation) (st
 	return "slept", nil
 }
 
-func (s *shop[Tx]) runCall(run *assent.Run[Tx], id string, o operation) (string, error) {
-	if o.Name == "first" && os.Getenv("CHANGED_CODE") == "1" {
-		o.Name = "second"
-	}
-	var options []assent.TransactionOption
+func (o operation) listOptions() (options []assent.TransactionOption) {
 	if o.RetryMs != nil {
 		options = append(options, assent.RetryFor(toDuration(*o.RetryMs)))
 	}
 	if o.TimeoutMs != nil {
 		options = append(options, assent.Timeout(toDuration(*o.TimeoutMs)))
 	}
+	return options
+}
+
+func (s *shop[Tx]) runCall(run *assent.Run[Tx], id string, o operation) (string, error) {
+	if o.Name == "first" && os.Getenv("CHANGED_CODE") == "1" {
+		o.Name = "second"
+	}
 	return run.Call(o.Name, func(ctx context.Context, tx Tx, r request) (string, error) {
-		return "done:" + o.Name, s.recordAndRun(ctx, tx, r, "call:"+o.Name)
-	}, request{ID: id, Actions: o.Actions}, options...)
+		return cmp.Or(strings.Repeat("x", o.ResultBytes), o.Result, "done:"+o.Name), s.recordAndRun(ctx, tx, r, "call:"+o.Name)
+	}, request{ID: id, Actions: o.Actions}, o.listOptions()...)
+}
+
+func (s *shop[Tx]) runStep(run *assent.Run[Tx], o operation) (string, error) {
+	step := s.charge
+	switch o.Action.Do {
+	case "book":
+		return run.Step(o.Name, s.book, o.Action, o.listOptions()...)
+	case "hold":
+		step = s.hold
+	}
+	_, err := run.Step(o.Name, step, o.Action, o.listOptions()...)
+	return "stepped", err
 }
 
 func (s *shop[Tx]) runCommand(ctx context.Context, verb string, c command) error {

@@ -20,9 +20,12 @@ func TestAMistakeStopsAProcessUntilItIsCorrected(t *testing.T) {
 		_, _ = r.Call("call", func(context.Context, *sql.Tx, int) (int, error) { mistake(); return 0, nil }, 0)
 	}
 	mistakes := map[string]func(*run){
-		"out of order":     func(*run) { panic("out of order") },
-		"within its call":  func(r *run) { callWith(r, func() { panic("within its call") }) },
-		"within a call":    func(r *run) { callWith(r, func() { r.Sleep(time.Second) }) },
+		"out of order":    func(*run) { panic("out of order") },
+		"within its call": func(r *run) { callWith(r, func() { panic("within its call") }) },
+		"within a call":   func(r *run) { callWith(r, func() { r.Sleep(time.Second) }) },
+		"Saga or TCC": func(r *run) {
+			_, _ = r.Step("step", func(context.Context, int) (int, error) { panic("it has run") }, 0)
+		},
 		"Accept":           func(r *run) { r.Wait(approval) },
 		"does not fit its": func(r *run) { r.Wait(assent.Signal[int](paid)) },
 	}

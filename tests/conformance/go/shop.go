@@ -28,6 +28,9 @@ type action struct {
 	Outside    bool       `json:"outside,omitempty"`
 	Key        string     `json:"key,omitempty"`
 	Fail       bool       `json:"fail,omitempty"`
+	Refuse     bool       `json:"refuse,omitempty"`
+	Ask        string     `json:"ask,omitempty"`
+	AskUndo    string     `json:"askUndo,omitempty"`
 	Catch      bool       `json:"catch,omitempty"`
 	Await      *bool      `json:"await,omitempty"`
 	Actions    []action   `json:"actions,omitempty"`
@@ -65,6 +68,12 @@ type shop[Tx any] struct {
 }
 
 var errToldToFail = errors.New("the step was told to fail")
+
+// refusal matches assent.ErrRefused, and has no other text than its own.
+type refusal string
+
+func (r refusal) Error() string        { return string(r) }
+func (r refusal) Is(target error) bool { return target == assent.ErrRefused }
 
 func send(ctx context.Context, client *http.Client, method, url, body string, keys ...string) error {
 	outgoing := must(http.NewRequestWithContext(ctx, method, url, strings.NewReader(body)))
@@ -110,13 +119,33 @@ func (s *shop[Tx]) record(ctx context.Context, tx Tx, a action, event string) er
 
 func (s *shop[Tx]) recordCallback(ctx context.Context, tx Tx, a action, event string) error {
 	a.Send = cmp.Or(a.UndoSend, a.Send)
-	return s.record(ctx, tx, a, event)
+	if err := s.record(ctx, tx, a, event); err != nil || event == "confirm" {
+		return err
+	}
+	return s.ask(ctx, a.AskUndo)
+}
+
+// ask stands for a request to a payment provider.
+func (s *shop[Tx]) ask(ctx context.Context, url string) error {
+	if url == "" {
+		return nil
+	}
+	err := send(ctx, http.DefaultClient, http.MethodGet, url+"?stepId="+s.service.StepID(ctx), "")
+	if err != nil && strings.HasPrefix(err.Error(), "409") {
+		return refusal("the provider has refused")
+	}
+	return err
 }
 
 func (s *shop[Tx]) makeStep(event string) func(context.Context, Tx, action) (struct{}, error) {
 	return func(ctx context.Context, tx Tx, a action) (struct{}, error) {
 		err := s.record(ctx, tx, a, event)
-		if err == nil && a.Fail {
+		if err == nil {
+			err = s.ask(ctx, a.Ask)
+		}
+		if err == nil && a.Refuse {
+			err = refusal("the step was told to refuse")
+		} else if err == nil && a.Fail {
 			err = errToldToFail
 		}
 		return struct{}{}, err

@@ -43,7 +43,7 @@ const (
 // Shop has the declarations.
 type Shop struct {
 	service *assent.Service[pgx.Tx]
-	reserve func(ctx context.Context, seller string) (struct{}, error)
+	reserve func(ctx context.Context, seller string) (string, error)
 	orders  *assent.Process[pgx.Tx, Order, string]
 }
 
@@ -61,7 +61,7 @@ func Open(ctx context.Context, pool *pgxpool.Pool) (*Shop, error) {
 	s.orders = service.Process("order", s.fulfil).
 		OnUndo(s.cancel).       // func(ctx, tx, Order) error
 		Accept(paid, s.refund). // func(ctx, tx, Order, Payment) error
-		Accept(approval, nil)
+		AcceptHarmless(approval)
 	return s, nil
 }
 
@@ -92,12 +92,12 @@ func (s *Shop) fulfil(run *assent.Run[pgx.Tx], order Order) (seller string, err 
 			return "", err
 		}
 		if isApproved, err := run.WaitFor(approval, 72*time.Hour); err != nil || !isApproved {
-			return "", errors.New("the order is not approved")
+			return "", fmt.Errorf("the order is not approved: %w", assent.ErrRefused)
 		}
 	}
-	seller, err = run.Call("supplier", s.buy, "supplier")
+	seller, err = run.Step("supplier", s.reserve, "supplier") // a declared step
 	if errors.Is(err, assent.ErrRefused) {
-		seller, err = run.Call("partner", s.buy, "partner")
+		seller, err = run.Step("partner", s.reserve, "partner")
 	}
 	if err != nil {
 		return "", err
@@ -107,20 +107,15 @@ func (s *Shop) fulfil(run *assent.Run[pgx.Tx], order Order) (seller string, err 
 	return seller, err
 }
 
-func (s *Shop) buy(ctx context.Context, _ pgx.Tx, seller string) (string, error) {
-	_, err := s.reserve(ctx, seller) // a declared step, which a cancellation compensates
-	return seller, err
-}
-
-func take(ctx context.Context, tx pgx.Tx, seller string) (struct{}, error) {
+func take(ctx context.Context, tx pgx.Tx, seller string) (string, error) {
 	tag, err := tx.Exec(ctx, "update stock set items = items - 1 where seller = $1 and items > 0", seller)
 	if err == nil && tag.RowsAffected() == 0 {
 		err = fmt.Errorf("the %s has sold out: %w", seller, assent.ErrRefused)
 	}
-	return struct{}{}, err
+	return seller, err
 }
 
-func release(ctx context.Context, tx pgx.Tx, call assent.Call[string, struct{}]) error {
+func release(ctx context.Context, tx pgx.Tx, call assent.Call[string, string]) error {
 	_, err := tx.Exec(ctx, "update stock set items = items + 1 where seller = $1", call.Argument)
 	return err
 }
