@@ -4,22 +4,28 @@ import contextlib
 import contextvars
 import dataclasses
 import re
+import secrets
 import threading
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import django.conf
 import django.db
+import fastapi
 import pytest
 import sqlalchemy
 from processes import free_ports, until
 from servers import SOURCES
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from test_frameworks import serve_asgi
 from test_steps import Shop as WebShop
 
 import assent
 import assent.django
+import assent.fastapi
+from assent._integrations import asgi
+from assent._processes import slots
 
 tenant = contextvars.ContextVar("tenant", default="")
 GO = assent.Signal("go")
@@ -126,7 +132,7 @@ def test_each_run_gets_the_same_typed_values_clock_and_tenant(shop, assent_clust
 
     prices = [Price(Decimal("0.10"), 0.1), Price(Decimal("0.20"), 0.1), Price(Decimal(7), 1.5)]
     with tenant.set("north"):
-        assert bargain.start("one", prices[0]) is True and bargain.start("one", prices[1]) is False
+        assert bargain.start("one", prices[0]) is True and bargain.start("one", prices[0]) is False
         bargain.start("two", prices[0])
     assert [bargain.signal("one", offer, prices[2], id="1") for _ in range(2)] == ["STORED", "REPEATED"]
     assent_cluster.skip(timedelta(days=2))
@@ -150,14 +156,14 @@ def test_a_call_is_repeated_unless_it_is_refused(shop, assent_cluster):
         attempts.append("translate")
         raise KeyError from assent.Refused("none")
 
-    def return_object(session):
-        attempts.append("object")
-        return object()
+    def fail(session):
+        attempts.append("fail")
+        raise KeyError
 
     @shop.process()
     def collect(run) -> list[tuple[bool, str]]:
         failures = []
-        for function in swallow, translate, return_object:
+        for function in swallow, translate, fail:
             try:
                 run.call(function, retry=timedelta(minutes=1))
             except assent.CallFailed as failure:
@@ -165,11 +171,11 @@ def test_a_call_is_repeated_unless_it_is_refused(shop, assent_cluster):
         return failures
 
     collect.start("one")
-    assent_cluster.skip(timedelta(minutes=5))
+    assent_cluster.skip(timedelta(minutes=5), allow_failures=True)
     failures = collect.status("one").result
     assert [refused for refused, _ in failures] == [True, True, False]
-    assert "the result of the call return_object cannot be stored" in failures[2][1]
-    assert attempts[:4] == ["swallow", "translate", "object", "object"]
+    assert failures[2][1] == "KeyError"
+    assert attempts[:4] == ["swallow", "translate", "fail", "fail"]
 
 
 def test_a_failed_hook_does_not_repeat_its_call(shop, caplog):
@@ -230,6 +236,104 @@ def test_an_async_process_makes_one_operation_at_a_time(assent_cluster, postgres
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("is_last", [False, True])
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_a_call_that_is_not_awaited_stops_its_process(assent_cluster, postgresql, is_last):
+    async def note(session, text: str):
+        events.append(text)
+
+    async def main():
+        engine = create_async_engine(postgresql.url)
+
+        @assent.process(assent.Steps(engine), assent.AsyncClient(find_unused_address()))
+        async def ship(run):
+            run.call(note, "check")
+            is_last or await run.call(note, "ship")
+
+        await ship.start("one")
+        with pytest.raises(assent.Error, match=r"run.call\(\) was called, but not awaited"):
+            await assent_cluster.wait_until_idle_async()
+        assert ((await ship.status("one")).status, events) == ("ACTIVE", [])
+        await engine.dispose()
+
+    events = []
+    asyncio.run(main())
+
+
+def test_a_set_is_refused_and_a_stored_one_stops_its_process(shop, assent_cluster):
+    @shop.process()
+    def reserve(run, items: list[set[str]]): ...
+
+    with pytest.raises(assent.Error, match="the order of a set"):
+        reserve.start("one", [{"a"}])
+    reserve._declaration.store_input = lambda *_: {"items": [["a"]]}
+    reserve.start("one", [{"a"}])
+    assert "the order of a set" in await_error(reserve, "one")
+
+
+@for_servers("postgresql", "mariadb", "sqlite")
+def test_the_attempts_of_a_step_have_the_id_and_arguments_of_the_first(shop, assent_cluster):
+    @shop.steps.saga_step(compensate=lambda session, committed: shop.events.append("void"), always_compensate=True)
+    def charge(session, price: Price, order) -> Price:
+        shop.events.append((assent.get_step_id(), price, order))
+        if len(shop.events) < 3:
+            raise TimeoutError
+        return price
+
+    @shop.process()
+    def pay(run) -> Price:
+        return run.call(charge, Price(Decimal(len(shop.events)), 0.1), Decimal(7))
+
+    pay.start("one")
+    assent_cluster.wait_until_idle()
+    assert (pay.status("one").result, shop.events) == (Price(Decimal(0), 0.1), [shop.events[0]] * 3)
+
+
+@for_servers("postgresql", "mariadb")
+def test_an_undo_runs_a_step_with_a_pool_of_one_connection(shop, assent_cluster):
+    def undo(session):
+        restock(1)
+        if len(shop.events) == 1:
+            raise KeyError
+
+    engine = sqlalchemy.create_engine(shop.server.url, pool_size=1, max_overflow=0)
+    shop.steps = assent.Steps(engine)
+    restock, process = shop.step("restock"), shop.process(name="idle", undo=undo, signals=[GO])(lambda run: run.wait(GO))
+    process.start("one")
+    process.cancel("one")
+    assent_cluster.wait_until_idle()
+    assert (process.status("one").status, sorted(shop.events)) == ("ROLLED_BACK", ["restock", "restock", "undo restock"])
+    engine.dispose()
+
+
+def test_slow_calls_hold_neither_other_processes_nor_callbacks(assent_node, postgresql, monkeypatch):
+    def block(session):
+        entered.append(1)
+        assert released.wait(120)
+
+    monkeypatch.setattr(asgi, "CALLBACK_THREADS", 1)
+    monkeypatch.setattr(slots, "UNLIMITED_POOL_SLOTS", 2)
+    app, entered, released, prefix = fastapi.FastAPI(), [], threading.Event(), secrets.token_hex(4)
+    with serve_asgi(app) as url, assent.Client(assent_node.url, timeout=90) as client:
+        steps = assent.Steps(sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), url=url, key="k" * 32)
+        slow = assent.process(steps, client, name="slow")(lambda run: run.call(block))
+        quick = assent.process(steps, client, name="quick")(lambda run: run.call(lambda session: 7, name="seven"))
+        step = steps.saga_step(compensate=lambda session: None, name="step")(lambda session: None)
+        app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=client)
+        try:
+            for number in range(2):
+                slow.start(f"{prefix}-{number}")
+            until(lambda: len(entered) == 2, "both calls are running")
+            quick.start(prefix)
+            with pytest.raises(KeyError), client.transaction("TCC") as tx:
+                step()
+                raise KeyError
+            assert (quick.status(prefix, wait=60).result, client.state(tx.xid, wait=60).status) == (7, "ROLLED_BACK")
+        finally:
+            released.set()
+        assert [slow.status(f"{prefix}-{number}", wait=60).status for number in range(2)] == ["COMMITTED"] * 2
+
+
 @for_servers("postgresql")
 def test_a_command_must_share_the_outcome_of_its_surroundings(shop, assent_cluster):
     idle = shop.process(name="idle")(lambda run: None)
@@ -274,7 +378,7 @@ def test_django_serves_a_large_journal_and_refuses_a_call_in_atomic(assent_node,
     with web.serve_django():
         monkeypatch.setattr(web.steps, "_is_serving", False)
         process = assent.django.process(web.client, using="steps")(work)
-        process.start(web.account, "x" * 2000)
+        assert [process.start(web.account, "x" * 2000) for _ in range(2)] == [True, False]
         assert "must commit by itself" in await_error(process, web.account)
         is_enclosed = False
         assert process.status(web.account, wait=120).result == 2000
@@ -299,6 +403,8 @@ def test_bad_declarations_and_arguments_are_refused():
     with pytest.raises(TypeError, match="needs an Outbox or Client"):
         assent.process(steps, assent.AsyncClient(find_unused_address()))(work)
     process = assent.process(steps, client, signals=[GO])(work)
+    with pytest.raises(ValueError, match="needs no undo"):
+        assent.Signal("a", undo=lambda session: None, harmless=True)
     with pytest.raises(ValueError, match="two processes"):
         assent.process(steps, client)(work)
     for command, error in [(lambda: process.start(17, 1), "must be a str"), (lambda: process.start("a"), "missing"),

@@ -17,11 +17,15 @@ def read_seconds(operation, name):
 
 def begin_operation(run, id, operation, functions, signals):
     """Return its result, or with asyncio something to await."""
+    limits = {"timeout": read_seconds(operation, "timeoutMs"), "retry": read_seconds(operation, "retryMs")}
     match operation["op"]:
         case "call":
             function = functions["second" if environ.get("CHANGED_CODE") == "1" else operation["name"]]
-            limits = {"timeout": read_seconds(operation, "timeoutMs"), "retry": read_seconds(operation, "retryMs")}
-            return run.call(function, id, operation.get("actions", []), **limits)
+            return run.call(function, id, operation, **limits)
+        case "step":
+            return run.call(functions[operation["action"]["do"]], operation["action"], name=operation["name"], **limits)
+        case "refuse":
+            raise assent.Refused("the process was told to refuse")
         case "wait":
             return run.wait(signals[operation["name"]], read_seconds(operation, "timeoutMs"))
         case "sleep" if "untilMs" in operation:
@@ -30,6 +34,31 @@ def begin_operation(run, id, operation, functions, signals):
             return run.sleep(read_seconds(operation, "ms"))
         case _:
             raise RuntimeError("the process was told to throw")
+
+
+def make_result(name, operation):
+    return "x" * operation["resultBytes"] if "resultBytes" in operation else operation.get("result", f"done:{name}")
+
+
+def describe_operation(operation, result):
+    return {"sleep": "slept", "step": "stepped"}[operation["op"]] if result is None else result
+
+
+def format_question(url):
+    return f"{url}?stepId={assent.get_step_id()}"
+
+
+def check_answer(response):
+    if response.status_code == 409:
+        raise assent.Refused("the provider refuses")
+    response.raise_for_status()
+
+
+def end_step(action):
+    if action.get("refuse"):
+        raise assent.Refused("the step was told to refuse")
+    if action.get("fail"):
+        raise RuntimeError("the step was told to fail")
 
 
 @contextlib.contextmanager

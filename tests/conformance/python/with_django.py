@@ -15,7 +15,9 @@ from django.urls import path
 import assent
 import assent.django
 import assent.httpx
+from assent._processes import slots
 
+slots.UNLIMITED_POOL_SLOTS = 4  # Django has no pool for MariaDB, and the suite expects one of this size
 ENGINE = "django.db.backends.sqlite3" if environ["DATABASE_KIND"] == "sqlite" else "django.db.backends.mysql"
 client, guard, receiver, seen_keys = assent.Client(trace=operations.add_trace), assent.Guard(key=None), assent.Guard(), set[str]()
 settings.configure(
@@ -36,25 +38,39 @@ def record(action, event, is_callback=False):
         http.get(action["hook"]).raise_for_status()
 
 
+def record_undo(action, event):
+    record(action, event, True)
+    if "askUndo" in action:
+        operations.check_answer(http.get(operations.format_question(action["askUndo"])))
+
+
 def record_step(action, event):
+    record(action, event)
+    if "ask" in action:
+        operations.check_answer(http.get(operations.format_question(action["ask"])))
+    run_actions(action.get("actions", ()))
+    operations.end_step(action)
+
+
+def record_action(action, event):
     record(action, event)
     if action.get("fail"):
         raise assent.Refused("the step was told to fail")
 
 
-@assent.django.saga_step(compensate=lambda action, result: record(action, f"unbook:{result}", True), former_names=["reserve"])
+@assent.django.saga_step(compensate=lambda action, result: record_undo(action, f"unbook:{result}"), former_names=["reserve"])
 def book(action: dict) -> str:
     record_step(action, "book")
     return action["id"].upper()
 
 
 @assent.django.tcc_step(confirm=lambda action: record(action, "confirm", True),
-                        cancel=lambda action: record(action, "cancel", True))
+                        cancel=lambda action: record_undo(action, "cancel"))
 def hold(action: dict):
     record_step(action, "hold")
 
 
-@assent.django.saga_step(compensate=lambda action, committed: record(action, f"refund:{str(committed).lower()}", True),
+@assent.django.saga_step(compensate=lambda action, committed: record_undo(action, f"refund:{str(committed).lower()}"),
                          always_compensate=True)
 def charge(action: dict):
     record_step(action, "charge")
@@ -109,31 +125,39 @@ def run_actions(actions):
                 raise
 
 
-def run_call(name, id, actions):
+def run_call(name, id, operation):
     record({"id": id}, f"call:{name}")
-    run_actions(actions)
-    return f"done:{name}"
+    run_actions(operation.get("actions", ()))
+    return operations.make_result(name, operation)
 
 
-def first(id: str, actions: list) -> str:
-    return run_call("first", id, actions)
+def first(id: str, operation: dict) -> str:
+    return run_call("first", id, operation)
 
 
-def second(id: str, actions: list) -> str:
-    return run_call("second", id, actions)
+def second(id: str, operation: dict) -> str:
+    return run_call("second", id, operation)
+
+
+def undo_start(id: str, undoActions: list | None = None):
+    record({"id": id}, "unstart")
+    run_actions(undoActions or ())
 
 
 SIGNALS = {"paid": assent.Signal("paid", str, undo=lambda id, value: record({"id": id}, f"refund:{value}")),
-           "approval": assent.Signal("approval", str)}
+           "approval": assent.Signal("approval", str),
+           "nudge": assent.Signal("nudge", str, harmless=True)}
+FUNCTIONS = {one.__name__: one for one in (first, second, book, hold, charge)}
 
 
-@assent.django.process(outbox, signals=list(SIGNALS.values()), undo=lambda id: record({"id": id}, "unstart"), version=1)
-def script(run, id: str, script: list[dict]) -> list[str]:
+@assent.django.process(outbox, signals=list(SIGNALS.values()), undo=undo_start, version=1)
+@assent.removed("retired")
+def script(run, id: str, script: list[dict], undoActions: list | None = None) -> list[str]:
     texts = list[str]()
     for operation in script:
         with operations.collect_failure(operation, texts):
-            text = operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
-            texts.append("slept" if text is None else text)
+            text = operations.begin_operation(run, id, operation, FUNCTIONS, SIGNALS)
+            texts.append(operations.describe_operation(operation, text))
     return texts
 
 
@@ -176,7 +200,7 @@ def receive(request):
         if call.first and call.op == "compensate":
             record({"id": call.json()["id"]}, "unreceived")
         elif call.first:
-            record_step({"id": call.json()["id"], "fail": call.json().get("fail")}, "received")
+            record_action({"id": call.json()["id"], "fail": call.json().get("fail")}, "received")
     return JsonResponse({})
 
 
@@ -194,7 +218,7 @@ def handle(request):
     body = json.loads(request.body)
     guard.create_table("default")
     guard.handle_step("default", body["headers"], body["body"], client=client,
-                      action=lambda call: record_step(call.payload, "action") or "done",
+                      action=lambda call: record_action(call.payload, "action") or "done",
                       compensate=lambda call: record(call.payload, "compensation"))
     return JsonResponse({})
 

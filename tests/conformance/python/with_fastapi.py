@@ -34,14 +34,28 @@ async def record(session, action, event, is_callback=False):
         (await http.get(action["hook"])).raise_for_status()
 
 
+async def record_undo(session, action, event):
+    await record(session, action, event, True)
+    if "askUndo" in action:
+        operations.check_answer(await http.get(operations.format_question(action["askUndo"])))
+
+
 async def record_step(session, action, event):
+    await record(session, action, event)
+    if "ask" in action:
+        operations.check_answer(await http.get(operations.format_question(action["ask"])))
+    await run_actions(action.get("actions", ()))
+    operations.end_step(action)
+
+
+async def record_action(session, action, event):
     await record(session, action, event)
     if action.get("fail"):
         raise assent.Refused("the step was told to fail")
 
 
 async def unbook(session, action: dict, result: str):
-    await record(session, action, f"unbook:{result}", True)
+    await record_undo(session, action, f"unbook:{result}")
 
 
 @steps.saga_step(compensate=unbook, former_names=["reserve"])
@@ -55,7 +69,7 @@ async def confirm(session, action: dict):
 
 
 async def cancel(session, action: dict):
-    await record(session, action, "cancel", True)
+    await record_undo(session, action, "cancel")
 
 
 @steps.tcc_step(confirm=confirm, cancel=cancel)
@@ -64,7 +78,7 @@ async def hold(session, action: dict):
 
 
 async def refund(session, action: dict, committed: bool):
-    await record(session, action, f"refund:{str(committed).lower()}", True)
+    await record_undo(session, action, f"refund:{str(committed).lower()}")
 
 
 @steps.saga_step(compensate=refund, always_compensate=True)
@@ -137,38 +151,42 @@ async def run_actions(actions, session=None):
                 raise
 
 
-async def run_call(session, name, id, actions):
+async def run_call(session, name, id, operation):
     await record(session, {"id": id}, f"call:{name}")
-    await run_actions(actions, session)
-    return f"done:{name}"
+    await run_actions(operation.get("actions", ()), session)
+    return operations.make_result(name, operation)
 
 
-async def first(session, id: str, actions: list) -> str:
-    return await run_call(session, "first", id, actions)
+async def first(session, id: str, operation: dict) -> str:
+    return await run_call(session, "first", id, operation)
 
 
-async def second(session, id: str, actions: list) -> str:
-    return await run_call(session, "second", id, actions)
+async def second(session, id: str, operation: dict) -> str:
+    return await run_call(session, "second", id, operation)
 
 
 async def undo_payment(session, id: str, value: str):
     await record(session, {"id": id}, f"refund:{value}")
 
 
-async def undo_start(session, id: str):
+async def undo_start(session, id: str, undoActions: list | None = None):
     await record(session, {"id": id}, "unstart")
+    await run_actions(undoActions or (), session)
 
 
-SIGNALS = {"paid": assent.Signal("paid", str, undo=undo_payment), "approval": assent.Signal("approval", str)}
+SIGNALS = {"paid": assent.Signal("paid", str, undo=undo_payment), "approval": assent.Signal("approval", str),
+           "nudge": assent.Signal("nudge", str, harmless=True)}
+FUNCTIONS = {one.__name__: one for one in (first, second, book, hold, charge)}
 
 
 @assent.process(steps, outbox, signals=list(SIGNALS.values()), undo=undo_start, version=1)
-async def script(run, id: str, script: list[dict]) -> list[str]:
+@assent.removed("retired")
+async def script(run, id: str, script: list[dict], undoActions: list | None = None) -> list[str]:
     texts = list[str]()
     for operation in script:
         with operations.collect_failure(operation, texts):
-            text = await operations.begin_operation(run, id, operation, {"first": first, "second": second}, SIGNALS)
-            texts.append("slept" if text is None else text)
+            text = await operations.begin_operation(run, id, operation, FUNCTIONS, SIGNALS)
+            texts.append(operations.describe_operation(operation, text))
     return texts
 
 
@@ -225,7 +243,7 @@ async def receive(request: assent.fastapi.Incoming):
         if call.first and call.op == "compensate":
             await record(session, {"id": call.json()["id"]}, "unreceived")
         elif call.first:
-            await record_step(session, {"id": call.json()["id"], "fail": call.json().get("fail")}, "received")
+            await record_action(session, {"id": call.json()["id"], "fail": call.json().get("fail")}, "received")
 
 
 @app.post("/consume")
@@ -241,7 +259,7 @@ async def consume(body: dict):
 @app.post("/handle")
 async def handle(body: dict):
     async def act(call):
-        await record_step(session, call.payload, "action")
+        await record_action(session, call.payload, "action")
         return "done"
 
     async with sessions() as session:

@@ -51,6 +51,7 @@ class Call:
     connection: Any = dataclasses.field(default=None, repr=False, compare=False)
     """The connection of the block, which the guard has opened if it was given a function."""
     _only_waited: bool = dataclasses.field(default=False, repr=False)  # it compensates a step without an action
+    _is_in_process: bool = dataclasses.field(default=False, repr=False)  # it is a step of a process's call
     _keep_seconds: int = dataclasses.field(default=0, repr=False)  # the token of a consumer's row
 
     def json(self) -> Any:

@@ -29,6 +29,15 @@ def list_causes(error: BaseException) -> list[BaseException]:
     return causes
 
 
+def is_caused_by(error: BaseException | None, kinds: tuple[type[BaseException], ...], depth: int = 0) -> bool:
+    """Whether it has one of these types, or an explicit cause of it has.  In a group, all members must."""
+    if error is None or depth > CAUSES_MAX:
+        return False
+    if isinstance(error, BaseExceptionGroup):
+        return all(is_caused_by(one, kinds, depth + 1) for one in error.exceptions)
+    return isinstance(error, kinds) or is_caused_by(error.__cause__, kinds, depth + 1)
+
+
 def describe_line(error: BaseException) -> str:
     """Drivers and ORMs put the statement and its values on the later lines."""
     line = str(error).partition("\n")[0]

@@ -51,8 +51,10 @@ from scoped s left join plain p on true"""
 IDENTITY_KEY = "assent-steps", "database"
 UNDO = "!undo:"  # precedes the branch in an outbox row that the leader may discard with that of the branch's work
 PARK = "!park:"  # likewise, but the leader parks the row and flags the transaction
+IN_CALL = "!call:"  # precedes the branch of a step whose messages leave when the call of its process commits
 DESTINATION = "!to:"  # begins the branch of the row which says where the work has sent a message
 SENT = "!sent"  # follows the branch in the key of the row which says that its work has sent a message
+SENT_IN_CALL = 3  # the state of that row after such a step
 BRANCH_CHARACTERS_MAX = 128
 
 DIVERTED = (
@@ -318,12 +320,11 @@ class Rows:
     def _name_destination_marker(self, destination: str) -> str:
         return DESTINATION + hashlib.sha256(f"{self._call.branch}\n{destination}".encode()).hexdigest()[:32]
 
-    async def record_send(self, destination: str) -> None:
+    async def record_send(self, destination: str, is_in_process: bool) -> None:
         """The work has sent a message that leaves only if the global transaction commits."""
-        for branch in self._name_send_marker(), self._name_destination_marker(destination):
-            await self._database.execute(
-                self._database.UPSERT.format(table=self._table), self._key, branch, CONFIRMED, 0
-            )
+        sql, state = self._database.UPSERT.format(table=self._table), SENT_IN_CALL if is_in_process else CONFIRMED
+        await self._database.execute(sql, self._key, self._name_send_marker(), state, 0)
+        await self._database.execute(sql, self._key, self._name_destination_marker(destination), CONFIRMED, 0)
 
     async def _read_marker(self, branch: str) -> int:
         """A plain read would take the snapshot, and a locking read of a missing row would block other branches."""
@@ -336,11 +337,11 @@ class Rows:
     async def find_undone_send(self, destination: str, is_revocation: bool) -> UndoneSend | None:
         """If the call undoes work that has sent such a message, say what becomes of its own."""
         call = self._call
-        if call.op != "cancel" or await self._read_marker(self._name_send_marker()) == TOMBSTONE:
+        if call.op != "cancel" or (sent := await self._read_marker(self._name_send_marker())) == TOMBSTONE:
             return None
         revokes = is_revocation or await self._read_marker(self._name_destination_marker(destination)) == CONFIRMED
-        branch = ((UNDO if revokes else PARK) + call.branch)[:BRANCH_CHARACTERS_MAX]
-        return UndoneSend(Call(xid=call.xid, branch=branch, op=call.op), needs_key=revokes)
+        branch = ((UNDO if revokes else PARK) + IN_CALL * (sent == SENT_IN_CALL) + call.branch)[:BRANCH_CHARACTERS_MAX]
+        return UndoneSend(Call(xid=call.xid, branch=branch, op=call.op), needs_key=revokes and sent != SENT_IN_CALL)
 
     async def write_evidence(self, result: str | None = None) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""

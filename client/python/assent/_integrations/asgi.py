@@ -28,10 +28,12 @@ from .._services.joined import JOINED, JoinedRequest, Stack, is_joined_already, 
 from .._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from .._services.votes import VOTE_HEADERS
 from .._steps import serving
+from .._steps.declaration import PROCESS
 from .._steps.steps import Steps
 from .._transactions.client import AsyncClient, Client
 
 CALLBACK_THREADS = 40
+RUN_THREADS = 1000  # the pool of the database limits the runs that take long
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
 
 
@@ -171,7 +173,7 @@ class JoinMiddleware:
             if steps is None:
                 raise
             self._failure = error  # a process that only imports the application may lack these settings
-        self._limiter: anyio.CapacityLimiter | None = None
+        self._limiters: dict[int, anyio.CapacityLimiter] = {}  # by their sizes
         if engines:
             from .sqlalchemy import joined_connections, joined_sessions  # noqa: F401  (for their hooks)
 
@@ -247,9 +249,10 @@ class JoinMiddleware:
         if serving.is_async_call(steps, name, request.body):
             answer = await serving.respond(steps, name, request)
         else:  # all threads of the shared limiter may be waiting for this callback
-            self._limiter = self._limiter or anyio.CapacityLimiter(CALLBACK_THREADS)
+            threads = RUN_THREADS if name == PROCESS else CALLBACK_THREADS
+            limiter = self._limiters.get(threads) or self._limiters.setdefault(threads, anyio.CapacityLimiter(threads))
             respond = functools.partial(serving.respond, steps, name, request)
-            answer = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=self._limiter)
+            answer = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=limiter)
         await Response(answer.body, answer.status, answer.list_headers())(scope, receive, send)
 
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:

@@ -244,7 +244,7 @@ class BaseOutbox[C: BaseClient]:
         parent = None if is_independent else self._find_parent(sender.database)
         if local is not None and local.rows is not None and not is_independent:
             if parent is not None and parent.op == "try":  # the message of an action may leave at once
-                await local.rows.record_send(destination)
+                await local.rows.record_send(destination, parent._is_in_process)
             elif (undone := await local.rows.find_undone_send(destination, message.is_revocation)) is not None:
                 if undone.needs_key and message.ordering_key is None:
                     return ""

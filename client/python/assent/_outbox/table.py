@@ -12,6 +12,7 @@ from .._base.call import Call
 from .._databases.database import Database, read_error_code, suppress_codes
 from .._databases.mysql import ER_DENIED, ER_UNUSABLE
 from .._databases.postgresql import POSTGRESQL_LOCATION, POSTGRESQL_SERVER, PostgreSql
+from .._databases.rows import IN_CALL
 from .._errors import Error
 from .message import Message
 
@@ -51,7 +52,8 @@ def build_parent_columns(parent: Call | None) -> tuple[str | None, str | None]:
     """The row of an XA branch is visible only after the decision, so it merely follows the other branches."""
     if parent is None:
         return None, None
-    return (None, parent.xid) if parent.op == "prepare" else (parent.xid, parent.branch or None)
+    branch = IN_CALL * parent._is_in_process + parent.branch
+    return (None, parent.xid) if parent.op == "prepare" else (parent.xid, branch or None)
 
 
 class Table(NamedTuple):

@@ -9,7 +9,7 @@ from .._errors import Error
 from .._steps import values as _values
 from .._steps.databases import StepDatabase
 from .._steps.declaration import Declaration, Function, Options, check_name
-from .values import check_size, store_value
+from .values import check_size, refuse_sets, store_value
 
 VALUE = "value"  # the parameter of a signal's undo
 
@@ -17,13 +17,28 @@ VALUE = "value"  # the parameter of a signal's undo
 class Signal[T = None]:
     """Something for which a process can wait, such as a payment."""
 
-    def __init__(self, name: str, kind: TypeForm[T] | None = None, *, undo: Callable[..., Any] | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        kind: TypeForm[T] | None = None,
+        *,
+        undo: Callable[..., Any] | None = None,
+        harmless: bool = False,
+    ) -> None:
         """`kind` is the type of its value, if it has one.
 
         `undo` is called for each such signal if the process rolls back, and for one that the process never uses.  Like
         a compensation, it takes any of the process's arguments by their names, and the signal's value as `value`.
+
+        Without an undo, a signal that the process never uses flags its outcome, unless it is `harmless`.
         """
-        self.name, self.kind, self.undo = check_name(name, "signal"), kind, undo
+        if harmless and undo is not None:
+            raise ValueError(f"the signal {name} is harmless, and so needs no undo")
+        self.name, self.kind, self.undo, self.harmless = check_name(name, "signal"), kind, undo, harmless
+
+    def _describe(self) -> dict[str, Any]:
+        """As the fields of a request."""
+        return {"name": self.name, "hasUndo": self.undo is not None} | ({"harmless": True} if self.harmless else {})
 
     def __repr__(self) -> str:
         return f"Signal({self.name!r})"
@@ -81,6 +96,11 @@ class ProcessDeclaration:
         for undo in self.undos.values():
             undo.check_types()
 
+    def explain_version(self, version: int) -> str:
+        """Empty unless a newer deployment has started the process."""
+        newer = f"the process has the version {version}, but this instance declares the version {self.version}"
+        return newer if version > self.version else ""
+
     def find_signal(self, signal: Signal[Any]) -> Signal[Any]:
         if not isinstance(signal, Signal):
             raise TypeError(f"a signal must be an assent.Signal, not {type(signal).__name__}")
@@ -109,7 +129,7 @@ class ProcessDeclaration:
         loaded = {}
         for name, parameter in self.function.parameters.items():
             if name in stored:
-                loaded[name] = _values.load(stored[name], self.function.types[name])
+                loaded[name] = refuse_sets(_values.load(stored[name], self.function.types[name]))
             elif parameter.default is parameter.empty:
                 raise _values.Mismatch(f"it lacks the argument {name}: give that parameter a default")
         return loaded

@@ -5,6 +5,7 @@ The first three are a row of the outbox in a transaction of the application, and
 
 import copy
 import dataclasses
+import math
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Concatenate, Protocol, Self, cast, overload
@@ -44,13 +45,13 @@ NO_OUTBOX = (
 
 @dataclasses.dataclass(frozen=True)
 class ProcessState[T]:
-    """`status` is ACTIVE until the process is decided, and at the end COMMITTED or ROLLED_BACK."""
+    """`status` is ACTIVE or SUSPENDED until the process is decided, and at the end COMMITTED or ROLLED_BACK."""
 
     xid: str
     status: str
     version: int
     result: T | None
-    """What the function has returned, once it has."""
+    """What the function has returned, once it has.  None if an operator has finished the process."""
     journal: Sequence[Mapping[str, Any]]
     """The calls, waits and sleeps that have ended, each with its `kind`, `name` and `outcome`."""
     current: Mapping[str, Any] | None
@@ -132,13 +133,13 @@ class BaseProcess[T]:
             fields |= {"url": f"{url}/assent/steps/{PROCESS}", "signingKey": derive_key(keys[0], PROCESS, xid)}
         fields["context"] = check_size("the context of the process", context, CONTEXT_BYTES_MAX)
         fields["hasUndo"] = None in declaration.undos
-        fields["signals"] = [{"name": name, "hasUndo": name in declaration.undos} for name in declaration.signals]
+        fields["signals"] = [signal._describe() for signal in declaration.signals.values()]
         return (await self._send("start", fields)).get("created")
 
     async def _signal(self, xid: str, signal: Signal[Any], value: object, signal_id: str | None) -> str | None:
         signal = self._declaration.find_signal(signal)
-        fields = name_fields(xid=xid, name=signal.name, value=self._declaration.store_signal(signal, value))
-        fields["hasUndo"] = signal.undo is not None
+        fields = name_fields(xid=xid, value=self._declaration.store_signal(signal, value))
+        fields |= signal._describe()
         if signal_id is not None:
             fields["id"] = check_id("the id of a signal", signal_id)
         return (await self._send("signal", fields)).get("fate")
@@ -152,9 +153,9 @@ class BaseProcess[T]:
         while True:
             try:
                 fields = name_fields(wait_ms=limit_wait_ms(max(0, deadline - time.monotonic())))
-                found = await self._transport.request("GET", path, fields)
+                found = await self._transport.request("GET", path, fields, due=math.inf)
             except Error as error:
-                if error.code != "TXN_NOT_FOUND" or not await poll.pause():  # the leader may not have read its row
+                if error.code != "TXN_NOT_FOUND" or not await poll.pause():  # its start may yet commit
                     raise
             else:
                 if found["status"] in ENDED or found.get("outcome") == "IN_DOUBT" or not await poll.pause():
@@ -165,7 +166,7 @@ class BaseProcess[T]:
         if found["name"] != self.name:
             raise Error("CONFLICT", f"{xid} is a process of the name {found['name']}, and not of {self.name}")
         try:
-            if found["status"] in ("COMMITTING", "COMMITTED"):
+            if found["status"] in ("COMMITTING", "COMMITTED") and found.get("result") is not None:
                 result = _values.load(found.get("result"), self._declaration.function.result_type)
         except _values.Mismatch as mismatch:
             raise Error("INVALID", f"the result of the process {xid} does not fit: {mismatch}") from mismatch
@@ -208,7 +209,7 @@ class Process[**P, T](BaseProcess[T]):
         return run(self._start(xid, args, options))
 
     def signal[V](self, xid: str, signal: Signal[V], value: V | None = None, *, id: str | None = None) -> str | None:
-        """Return STORED, REPEATED, UNDONE or FLAGGED.  Signals with the same name and `id` count once."""
+        """Return STORED, REPEATED, UNDONE, DISCARDED or FLAGGED.  Signals with the same name and `id` count once."""
         return run(self._signal(xid, signal, value, id))
 
     def cancel(self, xid: str, reason: str = "") -> None:
@@ -277,7 +278,8 @@ def process(
     sender   the outbox of that database.  With only a client, no transaction can start, signal or cancel the process
     signals  those for which it may wait
     undo     undoes the work that has committed with the start.  It takes a session, and any of the arguments by name
-    version  is recorded at each start, so that changed code can tell the older processes by `run.version`
+    version  is recorded at each start, so that changed code can tell the older processes by `run.version`.  An
+             instance leaves the processes of a higher version to others
     """
     if not isinstance(steps, Steps):
         raise TypeError(f"the first argument of process() must be an assent.Steps, not {type(steps).__name__}")

@@ -7,15 +7,17 @@ the run raises `Stop` through the function.  The cluster holds all state, so the
 import contextlib
 import datetime
 import functools
+import inspect
 import math
 import time
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, NoReturn, cast, overload
 
 from .._base.blocking import call_application, identify_caller, run, shield
 from .._base.call import Call
 from .._base.integrations import find_integration
 from .._base.json import name_fields
+from .._databases.failures import is_caused_by
 from .._errors import Error, OutcomeUnknown, Refused, log
 from .._protocol.requests import format_reason
 from .._protocol.transport import Transport
@@ -24,12 +26,23 @@ from .._steps.declaration import MARK, Function, check_name
 from .._steps.serving import ADVANCE
 from .._steps.steps import Steps
 from .._transactions.decided import run_caller
-from .call import CallTransaction, describe_error
+from .call import Attempt, CallTransaction, describe_error
 from .declaration import ProcessDeclaration, Signal
-from .values import EPOCH, MILLISECOND, Duration, convert_duration, convert_time, restore_floats, store_value
+from .slots import Slots
+from .step_call import StepTransaction, find_step
+from .values import (
+    EPOCH,
+    MILLISECOND,
+    Duration,
+    convert_duration,
+    convert_time,
+    refuse_sets,
+    restore_floats,
+    store_value,
+)
 
 RUN_SECONDS = 3.0
-LIMITS = "LIMIT", "TOO_LARGE"
+REFUSALS = "LIMIT", "TOO_LARGE", "INVALID"  # of an operation that the cluster will not take from this code
 OVERTAKEN = "CONFLICT", "TXN_DECIDED"  # by another run or a cancellation
 NO_SESSION = "a call needs a Django database or a session of SQLAlchemy, and not the connection of a driver"
 ELSEWHERE = "only the function of a process may use its run: not a called function, another task or another thread"
@@ -38,7 +51,7 @@ ELSEWHERE = "only the function of a process may use its run: not a called functi
 class CallFailed(Exception):
     """The call `name` has failed for good, and its steps have been compensated.
 
-    `refused` is true if it was refused, and false if it has failed until the limit of its retries.
+    `refused` is true if it was refused, and false if it has failed until the limit that `retry` has set.
     """
 
     def __init__(self, name: str, message: str, refused: bool) -> None:
@@ -58,6 +71,9 @@ class SignalTimeout(Exception):
 
     def __str__(self) -> str:
         return f"the signal {self.name} has not arrived in time"
+
+
+DECISIONS = Refused, CallFailed, SignalTimeout  # which undo a process; any other exception stops it
 
 
 class Stop(BaseException):
@@ -104,6 +120,13 @@ class BaseRun:
         self._committed: dict[str, Any] | None = None  # the call that the next request concludes
         self._owner, self._pause_at = identify_caller(), time.monotonic() + RUN_SECONDS
         self._is_stopped = self._is_busy = False
+        self._step_prefix = f"step-{body.get('startId')}"
+        self._rounds = {
+            len(self._journal): body.get("round", 0)
+        }  # by position: the calls of one step that were replaced
+        self._unawaited: dict[object, str] = {}  # the operations that an async function has created and not begun
+        self._slots: Slots | None = None  # if it has one of them
+        self._is_turned_away = False  # for lack of a slot
         self._misfit = ""  # why the code cannot go on with this process
 
     def _stop(self, misfit: str = "") -> NoReturn:
@@ -118,7 +141,7 @@ class BaseRun:
             fields |= {"position": len(self._journal), **operation}
             return await self._transport.request("POST", ADVANCE, fields, due=math.inf)
         except Error as error:
-            if error.code in (*LIMITS, "INVALID"):  # the refusal may have preceded it
+            if error.code in REFUSALS:  # the refusal may have preceded it
                 self._committed = committed
             raise
 
@@ -127,22 +150,25 @@ class BaseRun:
         try:
             return await self._post(operation)
         except (Error, OutcomeUnknown) as error:
-            code, is_last = getattr(error, "code", ""), not operation.keys() & {"call", "wait", "end"}
-            if code in LIMITS and not is_last and "failure" not in operation.get("end", ()):
-                await self._advance(end={"failure": describe_error(error)})
-            elif code == "INVALID" and not is_last:
+            code = getattr(error, "code", "")
+            if code in REFUSALS and operation.keys() & {"call", "step", "wait", "end"}:
                 self._stop(f"at position {len(self._journal)}, the cluster has refused the operation: {error}")
             elif code not in OVERTAKEN:
                 log.warning("a run of the process %r has stopped, and is left to the cluster: %s", self.xid, error)
             self._stop()
 
+    def _check_progress(self) -> None:
+        if self._is_stopped:
+            self._stop()
+        for method in list(self._unawaited.values()):
+            self._stop(f"at position {self._position}, run.{method}() was called, but not awaited")
+
     @contextlib.contextmanager
     def _operate(self) -> Iterator[None]:
         """Surrounds an operation.  If a cancellation interrupts it, the function cannot know its outcome."""
-        if self._is_stopped:
-            self._stop()
         if self._is_busy or identify_caller() is not self._owner:
             self._stop(f"at position {self._position}, {ELSEWHERE}")
+        self._check_progress()
         self._is_busy = True
         try:
             yield
@@ -166,7 +192,7 @@ class BaseRun:
 
     def _load_value(self, entry: Mapping[str, Any], kind: Any) -> Any:
         try:
-            return _values.load(entry.get("value"), kind)
+            return refuse_sets(_values.load(entry.get("value"), kind))
         except _values.Mismatch as mismatch:
             self._stop(f"at position {self._position - 1}, the value of {entry['name']} does not fit: {mismatch}")
 
@@ -174,7 +200,7 @@ class BaseRun:
         """Without a signal, it sleeps."""
         with self._operate():
             if self._position == len(self._journal):
-                named = {"name": signal.name, "hasUndo": signal.undo is not None} if signal else {}
+                named = signal._describe() if signal else {}
                 if (entry := (await self._advance(wait=named | name_fields(**limit))).get("entry")) is None:
                     self._stop()
                 self._journal.append(restore_floats(entry))
@@ -203,27 +229,45 @@ class BaseRun:
                 if self._committed is not None and time.monotonic() > self._pause_at:
                     self._stop()
                 fields = name_fields(name=name, timeout_ms=convert_duration(timeout), retry_ms=convert_duration(retry))
+                await self._take_slot()
                 await self._run_call(function, callee, args, fields)
             if (entry := self._take_entry(Operation("call", name)))["outcome"] == "failure":
                 raise CallFailed(name, entry.get("message", ""), bool(entry.get("refused")))
             return self._load_value(entry, kind)
 
+    async def _take_slot(self) -> None:
+        """It is kept until the end of the run.  A process whose pool has no limit has slots of its own."""
+        if self._slots is not None:
+            return
+        database, known = self._declaration.database, self._steps._run_slots
+        key = database.source if (connections := database.count_connections()) else self._declaration
+        slots = known.get(key) or known.setdefault(key, Slots(connections))
+        if not await slots.acquire():
+            self._is_turned_away = True
+            self._stop()
+        self._slots = slots
+
     async def _run_call(
         self, function: Callable[..., Any], callee: Callee, args: Sequence[Any], fields: Mapping[str, Any]
     ) -> None:
         """Add its result to the journal, or stop."""
-        tx, name, database = None, fields["name"], self._declaration.database
-        what, kinds = f"the result of the call {name}", [callee.function.result_type]
+        tx: Attempt | None = None
+        name, database = fields["name"], self._declaration.database
         try:
-            async with database.open_caller() as handle:
-                if (integration := find_integration(handle)) is None:
-                    raise Error("UNSUPPORTED", NO_SESSION)
-                caller = integration.open_caller(handle, self._steps if database.passes_handle else None)
-                tx = CallTransaction(self._transport, caller, fields, lambda call: self._advance(call=call))
-                work = functools.partial(function, *([handle] if callee.takes_handle else []), *args)
-                async with run_caller(tx):
-                    result = await work() if callee.function.is_async else call_application(work)
-                    tx.keep_result(store_value(what, result, kinds))
+            if (step := find_step(function)) is not None:
+                branch = f"{self._step_prefix}-{self._position}-{self._rounds.get(self._position, 0)}"
+                tx = StepTransaction(self._transport, step, branch, fields, lambda own: self._advance(step=own))
+                await tx.run(args)
+            else:
+                async with database.open_caller() as handle:
+                    if (integration := find_integration(handle)) is None:
+                        raise Error("UNSUPPORTED", NO_SESSION)
+                    caller = integration.open_caller(handle, self._steps if database.passes_handle else None)
+                    tx = CallTransaction(self._transport, caller, fields, lambda call: self._advance(call=call))
+                    work = functools.partial(function, *([handle] if callee.takes_handle else []), *args)
+                    async with run_caller(tx):
+                        result = await work() if callee.function.is_async else call_application(work)
+                        tx.store_result(name, result, [callee.function.result_type])
         except BaseException as error:
             if tx is None or not tx.has_committed:
                 await self._report_failure(name, tx, error)
@@ -234,12 +278,12 @@ class BaseRun:
             )
         finally:
             if tx is not None and tx.has_committed:
-                self._committed = tx.describe_commit()
+                self._committed = tx.identify() | {"result": tx.result}
                 self._journal.append({"kind": "call", "name": name, "outcome": "result", "value": tx.result})
         if self._is_stopped:  # the called function has caught that
             self._stop()
 
-    async def _report_failure(self, name: str, tx: CallTransaction | None, error: BaseException) -> NoReturn:
+    async def _report_failure(self, name: str, tx: Attempt | None, error: BaseException) -> NoReturn:
         """The function gets the failure in a later run, after the compensation."""
         failed = tx.describe_failure(error) if tx is not None and tx.has_failed else None
         if isinstance(error, Exception) and not (failed and failed["refused"]):
@@ -256,6 +300,8 @@ class BaseRun:
     async def _run_function(self) -> dict[str, Any]:
         """Return the request's `end`."""
         function = self._declaration.function
+        if newer := self._declaration.explain_version(self.version):
+            self._stop(newer)
         try:
             work = functools.partial(function.call, self, **self._declaration.load_input(self._input or {}))
         except _values.Mismatch as mismatch:
@@ -263,21 +309,18 @@ class BaseRun:
         try:
             result = await work() if function.is_async else call_application(work)
         except Exception as error:
-            if self._is_stopped:
-                self._stop()
+            if not self._is_stopped and not is_caused_by(error, DECISIONS):
+                log.exception("the process %r has failed, and waits for corrected code", self.xid)
+                self._stop(f"at position {self._position}, the function has raised {describe_error(error)}")
+            self._check_progress()
             self._check_position(f"raised {describe_error(error)}")
-            if not isinstance(error, CallFailed | SignalTimeout | Refused):
-                log.exception("the process %r has failed, and is undone", self.xid)
             return {"failure": describe_error(error)}
-        if self._is_stopped:
-            self._stop()
+        self._check_progress()
         self._check_position("returned")
         try:
             return {"result": store_value("the result of the process", result, [function.result_type])}
         except Error as error:
-            if error.code not in LIMITS:
-                self._stop(f"at position {self._position}, {error.message}")
-            return {"failure": describe_error(error)}
+            self._stop(f"at position {self._position}, {error.message}")
 
     async def _execute(self) -> None:
         try:
@@ -286,11 +329,29 @@ class BaseRun:
             pass
         finally:
             self._is_stopped = True
+            if self._slots is not None:
+                self._slots.release()
             if self._misfit:
                 log.error("the process %r cannot go on: %s", self.xid, self._misfit)
             if self._misfit or self._committed is not None:
                 with shield(), contextlib.suppress(Stop):
                     await self._advance(**({"stop": {"message": format_reason(self._misfit)}} if self._misfit else {}))
+
+
+def require_await[F: Callable[..., Coroutine[Any, Any, Any]]](method: F) -> F:
+    """The process stops at its next operation, or at its end, unless this one has begun by then."""
+
+    @inspect.markcoroutinefunction
+    @functools.wraps(method)
+    def call(run: BaseRun, /, *args: Any, **options: Any) -> Coroutine[Any, Any, Any]:
+        async def run_expected() -> Any:
+            del run._unawaited[token]
+            return await method(run, *args, **options)
+
+        run._unawaited[token := object()] = method.__name__
+        return run_expected()
+
+    return cast(F, call)
 
 
 class AsyncRun(BaseRun):
@@ -316,7 +377,8 @@ class AsyncRun(BaseRun):
         timeout: Duration | None = None,
         retry: Duration | None = None,
     ) -> T: ...
-    async def call(  # type: ignore[misc]  # mypy does not match *A with Any
+    @require_await  # type: ignore[misc]  # mypy does not match *A with Any
+    async def call(
         self,
         function: Callable[..., Any],
         /,
@@ -328,13 +390,16 @@ class AsyncRun(BaseRun):
         """See `Run.call()`."""
         return await self._call(function, args, name, timeout, retry)
 
+    @require_await
     async def wait[T](self, signal: Signal[T], timeout: Duration | None = None) -> T:
         """See `Run.wait()`."""
         return cast(T, await self._wait(self._declaration.find_signal(signal), timeout_ms=convert_duration(timeout)))
 
+    @require_await
     async def sleep(self, duration: Duration) -> None:
         await self._wait(None, timeout_ms=convert_duration(duration or 0))
 
+    @require_await
     async def sleep_until(self, time: datetime.datetime) -> None:
         await self._wait(None, until_ms=convert_time(time))
 
@@ -371,11 +436,14 @@ class Run(BaseRun):
         timeout: Duration | None = None,
         retry: Duration | None = None,
     ) -> Any:
-        """Run `function` in a transaction, once, and return its result.  It may also be a step.
+        """Run `function` in a transaction, once, and return its result.
 
         With SQLAlchemy it gets a session before `args`.  `timeout` limits one attempt, by default to a minute.  A
-        refusal raises `CallFailed`, and so does another failure that has lasted for `retry`, by default six hours.
+        refusal raises `CallFailed`, and so does another failure that has lasted for `retry`, if that is given.
         `name` stands for the function in the journal, and is by default its own.
+
+        If `function` is a step, without a further decorator, all attempts have the same `get_step_id()` and the
+        arguments of the first, and nothing is compensated between them.
         """
         return run(self._call(function, args, name, timeout, retry))
 

@@ -1,6 +1,7 @@
 """Serves the cluster's callbacks for one declared process: its runs, and the undos of its start and its signals."""
 
 import dataclasses
+import functools
 import json
 from collections.abc import Mapping
 from typing import Any
@@ -13,25 +14,31 @@ from .._steps.callbacks import run_callback
 from .._steps.steps import Steps
 from .declaration import VALUE, ProcessDeclaration
 from .run import AsyncRun, Run
+from .undo import DecidingEnclosure
 
 
 class ProcessService:
     def __init__(self, steps: Steps, declaration: ProcessDeclaration, transport: Transport) -> None:
         self.steps, self.declaration, self.transport = steps, declaration, transport
 
-    async def run_function(self, call: Call, body: Mapping[str, Any]) -> None:
+    async def run_function(self, call: Call, body: Mapping[str, Any]) -> bool:
+        """Return False if the run has found no free connection."""
         declaration, context = self.declaration, body.get("context") or {}
         database = declaration.database
         kind = AsyncRun if declaration.function.is_async else Run
         variables = self.steps._restore_context(context.get("context", {}))
         with enter_scope(None), variables, database.restore_locale(context), database.restore_tenant(context):
-            await kind(self.steps, declaration, self.transport, call, body)._execute()
+            await (run := kind(self.steps, declaration, self.transport, call, body))._execute()
+        return not run._is_turned_away
 
     async def run_undo(self, call: Call, body: Mapping[str, Any]) -> None:
+        if newer := self.declaration.explain_version(body["version"]):
+            raise Error("CONFLICT", newer)
         signal = body.get("signal") or None
         if (undo := self.declaration.undos.get(signal)) is None:
             what = "its start" if signal is None else f"the signal {signal}"
             raise Error("NOT_FOUND", f"the process {self.declaration.name} no longer declares the undo of {what}")
         arguments = dict(body.get("input") or {}) | ({} if signal is None else {VALUE: body.get(VALUE)})
         payload = json.dumps({**(body.get("context") or {}), "arguments": arguments}).encode()
-        await run_callback(self.steps, undo, dataclasses.replace(call, op="cancel", body=payload))
+        enclosure = functools.partial(DecidingEnclosure, self.steps, self.transport, undo.database.passes_handle)
+        await run_callback(self.steps, undo, dataclasses.replace(call, op="cancel", body=payload), None, enclosure)

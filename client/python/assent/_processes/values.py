@@ -26,10 +26,18 @@ def check_size[T](what: str, data: T, limit: int = VALUE_BYTES_MAX) -> T:
     return data
 
 
+def refuse_sets[T](value: T) -> T:
+    if any(isinstance(part, set | frozenset) for _, part in _values.walk_parts(value)):
+        raise _values.Mismatch("the order of a set differs between the runs of a process: declare and pass a list")
+    return value
+
+
 def store_value(what: str, value: object, kinds: Collection[Any]) -> Any:
     """Return its JSON form, if that comes back unchanged as each of the types."""
     try:
-        return check_size(what, _values.store(value, kinds))
+        stored = _values.store(value, kinds)
+        refuse_sets(value)
+        return check_size(what, stored)
     except _values.Mismatch as mismatch:
         raise Error("INVALID", f"{what} cannot be stored: {mismatch}") from mismatch
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import unquote, urlencode
+from urllib.parse import unquote
 
 from .._base.call import Request, list_targets
 from .._base.response import UnsuccessfulResponse, classify_exception
@@ -49,7 +49,7 @@ from .propagation import (
     parse_labels,
     verify_invitation,
 )
-from .votes import read_vote
+from .votes import format_failed_step, read_vote
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
@@ -151,7 +151,7 @@ class JoinedRequest:
             if branch := self.tx.format_announced():
                 headers[ANNOUNCED_HEADER] = branch
         if (failed := self.tx._failed_step) is not None:
-            headers[FAILED_HEADER] = urlencode(failed._asdict())
+            headers[FAILED_HEADER] = format_failed_step(failed)
         return headers
 
     async def _adopt_vote(self, status: int, headers: Mapping[str, str]) -> None:

@@ -144,8 +144,6 @@ class ServiceCall(contextlib.AbstractContextManager[object]):
             found = Vote("empty" if status == HTTPStatus.NOT_FOUND else "commit", "false")
         vote, begun = found.word, found.begun
         self._tx._failed_step = self._tx._failed_step or found.failed_step
-        if status == HTTPStatus.CONFLICT and (found.failed_step or not refusal):
-            self._tx._refusals.append(status)
         if found.contradiction:
             self._tx._scope.fail(f"the response to {self._name} {found.contradiction}", None if is_success else status)
             return None

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import NamedTuple
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, urlencode
 
 from .._transactions.root import FailedStep
 from .propagation import (
@@ -39,7 +39,13 @@ def parse_failed_step(header: str) -> FailedStep | None:
     fields = dict(parse_qsl(header))
     branch = fields.get("branch", "")
     is_valid = 0 < len(branch) <= BRANCH_BYTES_MAX and branch.isascii() and branch.isprintable()
-    return FailedStep.create(branch, fields.get("message", "")) if is_valid else None
+    return FailedStep.create(branch, fields.get("message", ""), fields.get("refused") == "true") if is_valid else None
+
+
+def format_failed_step(step: FailedStep) -> str:
+    return urlencode(
+        {"branch": step.branch, "message": step.message} | ({"refused": "true"} if step.is_refused else {})
+    )
 
 
 def find_contradiction(status: int, found: Mapping[str, str], xid: str, branch: str) -> str:

@@ -6,12 +6,13 @@ begin, guard --- load the arguments --- function --- commit
 import contextlib
 import dataclasses
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from .._base.call import Call
 from .._base.scope import StepScope, enter_scope
 from .._databases.database import Database
+from .._databases.local import Local
 from .._databases.overwrites import Overwrites, StaleRows
 from .._databases.rows import Rows, lock_confirms, read_identity
 from .._errors import Error
@@ -27,15 +28,40 @@ RECORDS_ONLY = "recordsOnly"  # in a payload that version 0.5 has stored: the re
 STALE_ATTEMPTS = 3
 
 
-async def run_callback(steps: Steps, declaration: Declaration, call: Call, deadline: float | None = None) -> bool:
+class Enclosure:
+    """What surrounds the local transaction of a callback."""
+
+    def enclose(self, handle: object) -> contextlib.AbstractAsyncContextManager[object]:
+        return contextlib.nullcontext()
+
+    def note_begin(self, local: Local) -> None:
+        """The callback's guard row is locked."""
+
+    async def prepare_commit(self) -> None:
+        """Its work has ended."""
+
+
+async def run_callback(
+    steps: Steps,
+    declaration: Declaration,
+    call: Call,
+    deadline: float | None = None,
+    create_enclosure: Callable[[], Enclosure] = Enclosure,
+) -> bool:
     """Return whether a compensation has run, now or earlier."""
     for _ in range(STALE_ATTEMPTS - 1):
         with contextlib.suppress(StaleRows):
-            return await attempt_callback(steps, declaration, call, deadline)
-    return await attempt_callback(steps, declaration, call, deadline)
+            return await attempt_callback(steps, declaration, call, deadline, create_enclosure())
+    return await attempt_callback(steps, declaration, call, deadline, create_enclosure())
 
 
-async def attempt_callback(steps: Steps, declaration: Declaration, call: Call, deadline: float | None) -> bool:
+async def attempt_callback(
+    steps: Steps, declaration: Declaration, call: Call, deadline: float | None, enclosure: Enclosure
+) -> bool:
+    async def prepare_commit() -> None:
+        await overwrites.check()
+        await enclosure.prepare_commit()
+
     if call.op not in declaration.callbacks:
         raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
     try:
@@ -49,8 +75,10 @@ async def attempt_callback(steps: Steps, declaration: Declaration, call: Call, d
     with steps._restore_context(context), locale, enter_scope(scope):
         async with (
             database.open_handle(payload) as handle,
-            enter_guard(steps, declaration, handle, call, deadline, None, overwrites.check, overwrites) as work,
+            enclosure.enclose(handle),
+            enter_guard(steps, declaration, handle, call, deadline, None, prepare_commit, overwrites) as work,
         ):
+            enclosure.note_begin(work.local)
             if work.verdict == "EMPTY" or (work.verdict == "RUN" and await has_other_schemas(work, payload)):
                 await check_database(steps, payload, database.read_name(handle), work.local.database)
             rows = work.local.rows

@@ -10,7 +10,7 @@ lazy from sqlalchemy.ext.asyncio import AsyncSession
 lazy from sqlalchemy.orm import Session
 
 from .._base.blocking import is_blocking, resolve, shield
-from .._base.integrations import list_classes
+from .._base.integrations import find_integration, list_classes
 from .._base.scope import current
 from .._databases.database import Database
 from .._databases.local import open_owned
@@ -81,6 +81,12 @@ class StepDatabase:
     def open_caller(self) -> contextlib.AbstractAsyncContextManager[Any]:
         """Yields the handle for a call of a process, which uses the application's own pool as any caller does."""
         return self.open_handle({})
+
+    def count_connections(self) -> int | None:
+        """The most that its pool lends at a time, if that is known and limited."""
+        bind = getattr(self.source, "kw", {}).get("bind", self.source)
+        pool = getattr(bind, "pool", None)
+        return None if (integration := find_integration(pool)) is None else integration.count_connections(pool)
 
     def list_suspended(self, handle: Any) -> list[Database]:
         """The connections of this thread whose local transactions wait for a step that has this handle."""

@@ -16,6 +16,7 @@ from .._errors import Error
 from . import values as _values
 from .databases import StepDatabase
 from .removed import describe_unknown, list_removed
+lazy from .steps import Steps
 
 CALLER = "assent-caller"  # in place of a step's name: the query of a transaction with `decided_by`
 PROBE = "assent-probe"  # likewise: the cluster asks which service has the URL
@@ -113,6 +114,8 @@ class Options(NamedTuple):
 
 
 class Declaration:
+    steps: Steps  # of a step
+
     def __init__(
         self, name: str, function: Function, callbacks: Mapping[str, Function], database: StepDatabase, options: Options
     ) -> None:

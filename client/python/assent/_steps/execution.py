@@ -14,7 +14,8 @@ from .._base.json import Encoded
 from .._base.keys import derive_key
 from .._base.scope import Block, StepScope, check_inner_block, current, enter_scope
 from .._base.single_use import make_context
-from .._databases.failures import describe_failure, summarize_error
+from .._databases.failures import describe_failure, is_caused_by, summarize_error
+from .._databases.rows import describe_missing_result
 from .._databases.savepoints import check_losses, record_call
 from .._errors import Error, Refused, add_note
 from .._participants.guarded_block import GuardedBlock, run_transaction
@@ -36,6 +37,8 @@ UNREGISTERED = Call(xid="", branch="", op="try")
 
 class Execution:
     """One call of a step."""
+
+    is_repeatable = False  # an earlier attempt with the same branch may have committed
 
     def __init__(self, steps: Steps, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> None:
         arguments = declaration.function.bind(args, options)
@@ -92,9 +95,13 @@ class Execution:
 
 @make_context
 async def run_step(
-    steps: Steps, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
+    steps: Steps,
+    declaration: Declaration,
+    args: Sequence[Any],
+    options: Mapping[str, Any],
+    kind: type[Execution] = Execution,
 ) -> AsyncIterator[Work]:
-    """A context for the step's function."""
+    """A context for the step's function, which must run only with the verdict RUN."""
     scope = current.get()
     if (trial := simulation.get()) and not (scope and (scope.is_deliberate or isinstance(scope, Block))):
         scope = trial[0]._scope  # which a middleware has replaced
@@ -117,6 +124,8 @@ async def run_step(
         else:
             raise MissingIdentity
         execution.has_result_column = location.has_result_column
+        if execution.is_repeatable and not location.has_result_column:
+            raise describe_missing_result(local.database, steps._table)
         block.encode_result = lambda: execution.keep_result(work.result)
         return location.identity
 
@@ -140,7 +149,7 @@ async def run_step(
     tx._expect_vote(token, f"the step {declaration.name} is still running")
     try:
         await record_call(scope, "step", f"the step {declaration.name}")
-        execution, database = Execution(steps, declaration, args, options), declaration.database
+        execution, database = kind(steps, declaration, args, options), declaration.database
         await tx._start_step(execution)
         cluster = await tx._fetch_cluster()
         async with database.open_handle({}) as handle, contextlib.AsyncExitStack() as watches:
@@ -150,13 +159,15 @@ async def run_step(
                 async with enter_guard(
                     steps, declaration, handle, UNREGISTERED, tx._deadline, register, finish, cluster=cluster
                 ) as work:
-                    if work.verdict == "RUN":
+                    if is_repeated := work.verdict == "DUPLICATE" and execution.is_repeatable:
+                        yield work
+                    elif work.verdict == "RUN":
                         work.local.parent = step_scope.step
                         outer = [*tx._list_databases(), *scope.step_databases, *database.list_suspended(handle)]
                         await watch_step(watches, tx._scope, work.local, outer)
                         yield work
                         execution.check_outcome(work.result)
-        if work.verdict != "RUN":
+        if work.verdict != "RUN" and not is_repeated:
             raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
     except BaseException as error:
         failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
@@ -166,9 +177,8 @@ async def run_step(
             failure += f" {LATE}"
             add_note(error, f"the step {declaration.name} has failed {LATE}")
         if tx._failed_step is None and step_scope.step is not None and step_scope.step is not UNREGISTERED:
-            tx._failed_step = FailedStep.create(step_scope.step.branch, summarize_error(error))
-        if isinstance(error, Refused):
-            tx._refusals.append(error.status)
+            is_refused = is_caused_by(error, (Refused,))
+            tx._failed_step = FailedStep.create(step_scope.step.branch, summarize_error(error), is_refused)
         tx._scope.fail(failure, error.status if isinstance(error, Refused | Error) else None)
         raise
     finally:

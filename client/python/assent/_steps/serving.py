@@ -92,7 +92,8 @@ async def serve_process(steps: Steps, call: Call) -> Answer:
         fields = {"xid": call.xid, "incarnation": call.incarnation or None, "position": len(body["journal"])}
         await post_undecided(steps._maintenance._transport.adapt(), ADVANCE, stop={"message": message}, **fields)
     elif call.op == "callback":
-        await process.run_function(call, body)
+        if not await process.run_function(call, body):
+            return Answer(429, b"the calls of other processes use all connections of this instance")
     elif call.op == "compensate":
         await process.run_undo(call, body)
         return Answer(200, DONE, "undone")
@@ -102,7 +103,7 @@ async def serve_process(steps: Steps, call: Call) -> Answer:
 
 
 async def respond(steps: Steps, name: str, request: Request) -> Answer:
-    """Serve a callback.  Call it without an event loop unless `_is_async()`."""
+    """Serve a callback.  Call it without an event loop unless `is_async_call()`."""
     if name == PROBE:
         return Answer(200, json.dumps({"service": steps._name_service()}).encode())
     try:
@@ -125,7 +126,8 @@ async def serve_call(steps: Steps, name: str, call: Call) -> Answer:
             raise Error("NOT_FOUND", f"this service has no step {name}: import its module, or list it in former_names")
         is_undone = await run_callback(steps, steps._declarations[name], call)
     except Exception as error:
-        message = f"the {call.op} of the step {name} has failed with {describe_failure(error)}"
+        subject = "its function" if name == PROCESS else f"the {call.op} of the step {name}"
+        message = f"{subject} has failed with {describe_failure(error)}"
         log.error("%r, for %r", message, call.xid, exc_info=None if isinstance(error, Error) else error)
         return Answer(500, message.encode())
     return Answer(200, DONE, "" if call.op != "cancel" else "undone" if is_undone else "none")

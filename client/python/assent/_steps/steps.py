@@ -25,6 +25,7 @@ from .execution import run_step
 from .locations import Location, Locations
 from .maintenance import Maintenance, Target
 lazy from .._processes.service import ProcessService
+lazy from .._processes.slots import Slots
 
 
 class Decorator(Protocol):
@@ -89,6 +90,7 @@ class Steps:
         self._table = check_table_name(table)
         self._declarations: dict[str, Declaration] = {}  # by their present and former names
         self._processes: dict[str, ProcessService] = {}
+        self._run_slots: dict[object, Slots] = {}  # of the processes, by the pool that their calls use
         self._settings: tuple[str, list[bytes]] | None = None
         self._is_serving = False
         self._locations, self._maintenance = Locations(), Maintenance(self)
@@ -153,6 +155,7 @@ class Steps:
             raise ValueError(f"the steps {other} and {function.name} both have the name {taken}: pass name=")
         functions = {op: Function(callback, takes_handle) for op, callback in callbacks.items()}
         declaration = Declaration(names[0], function, functions, database, chosen)
+        declaration.steps = self
         self._declarations |= dict.fromkeys(names, declaration)
 
         def call(*args: Any, **options: Any) -> Any:

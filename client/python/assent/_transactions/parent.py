@@ -46,7 +46,6 @@ class Parent:
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
         self._has_confirms = False  # a TCC step has run here, or in a service that it has called
         self._failed_step: FailedStep | None = None  # the first of the same
-        self._refusals: list[int] = []  # the statuses with which its steps and called services have refused
 
     def _adopt(self, begun: Mapping[str, Any]) -> None:
         self.state, self._incarnation = parse_state(begun), begun.get("incarnation", "")
@@ -129,8 +128,17 @@ class Parent:
 
     async def _post_step(self, execution: Execution, branch: str) -> Call:
         owner = await self._post_registration(**self._name_parent(), branch=branch, **execution.describe(branch))
-        namespace, incarnation = self._transport.namespace, owner.get("incarnation", "")
-        execution.call = Call(xid=owner["xid"], branch=branch, op="try", namespace=namespace, incarnation=incarnation)
+        return self._add_step(execution, branch, owner["xid"], owner)
+
+    def _add_step(self, execution: Execution, branch: str, xid: str, registered: Mapping[str, Any]) -> Call:
+        execution.call = Call(
+            xid=xid,
+            branch=branch,
+            op="try",
+            namespace=self._transport.namespace,
+            incarnation=registered.get("incarnation", ""),
+            _is_in_process=bool(registered.get("inCall")),
+        )
         self._steps.append(execution)
         self._has_confirms |= "confirm" in execution.declaration.callbacks
         return execution.call

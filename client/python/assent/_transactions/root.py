@@ -46,11 +46,12 @@ class Query(NamedTuple):
 class FailedStep(NamedTuple):
     branch: str
     message: str
+    is_refused: bool
 
     @classmethod
-    def create(cls, branch: str, message: str) -> FailedStep:
+    def create(cls, branch: str, message: str, is_refused: bool = False) -> FailedStep:
         text = format_reason(message).encode()[:FAILURE_BYTES_MAX].decode(errors="ignore")
-        return cls(branch, text)
+        return cls(branch, text, is_refused)
 
 
 class Root:

@@ -74,6 +74,10 @@ class DjangoAlias(StepDatabase):
     def open_caller(self) -> contextlib.AbstractAsyncContextManager[Any]:
         return contextlib.nullcontext(self._choose_alias())
 
+    def count_connections(self) -> int | None:
+        wrapper = connections[self._choose_alias()]
+        return int(wrapper.pool.max_size) if is_pooled(wrapper) else None
+
     def list_suspended(self, handle: Any) -> list[Database]:
         wrapper, suspended = connections[handle], []
         while (wrapper := getattr(wrapper, REPLACED, None)) is not None:

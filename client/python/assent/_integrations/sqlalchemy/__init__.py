@@ -5,10 +5,19 @@ from typing import Any
 
 from . import overwrites
 from .callers import SessionCaller as open_caller
+from .internals import count_connections
 from .local import open_sqlalchemy as open_local
 from .rollbacks import list_enclosing
 
-__all__ = ["list_enclosing", "open_caller", "open_local", "open_sender", "overwrites", "prepare_outbox"]
+__all__ = [
+    "count_connections",
+    "list_enclosing",
+    "open_caller",
+    "open_local",
+    "open_sender",
+    "overwrites",
+    "prepare_outbox",
+]
 
 
 def prepare_outbox() -> Any:
