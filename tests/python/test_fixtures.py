@@ -1,7 +1,10 @@
 """The helpers for an application's tests, and the traces that callbacks and messages continue."""
+import concurrent.futures
 import os
 import subprocess
 import sys
+import time
+from datetime import UTC, datetime
 
 import pytest
 import sqlalchemy
@@ -10,23 +13,32 @@ from django.db import transaction
 from opentelemetry import trace
 from servers import SOURCES
 from sqlalchemy import orm
-from test_processes import Shop, find_unused_address
+from test_processes import GO, Shop, find_unused_address
 
 import assent
 import assent.testing
 from assent._base.blocking import run
 from assent._base.harness import harness
-from assent._testing import node
+from assent._testing import locks, node
 
 
 @pytest.mark.parametrize("project, command", [("fastapi_shop", ["pytest", "-q", "-passent.testing", "-pno:cacheprovider"]),
                                               ("django_shop", ["django", "test", "--settings=settings"])])
 def test_the_example_projects(postgresql, project, command):
+    """With pytest, two workers share the database."""
+    def run_tests(*arguments):
+        return subprocess.run([sys.executable, "-m", *command, *arguments], cwd=SOURCES / "tests/projects/python" / project,
+                              env=os.environ | variables, check=False, timeout=300)
+
+    workers = [("-k", "not node")] * 2 if project == "fastapi_shop" else [()]
     postgresql.run("drop table if exists stock, orders")
     variables = {"PGHOST": "127.0.0.1", "PGPORT": str(postgresql.port), "PGUSER": "assent"}
     try:
-        subprocess.run([sys.executable, "-m", *command], cwd=SOURCES / "tests/projects/python" / project,
-                       env=os.environ | variables, check=True, timeout=300)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            runs = [pool.submit(run_tests, *arguments) for arguments in workers]
+        assert [one.result().returncode for one in runs] == [0] * len(workers)
+        if project == "fastapi_shop":
+            assert run_tests("-k", "node").returncode == 0
     finally:
         postgresql.run("drop table if exists stock, orders")
 
@@ -133,3 +145,45 @@ def test_the_fixture_uses_a_given_node_and_reports_a_missing_program(monkeypatch
     monkeypatch.setenv("ASSENT_TEST_ENDPOINTS", "127.0.0.1:9")
     with node.run_node() as endpoints:
         assert endpoints == "127.0.0.1:9"
+
+
+def test_a_callback_that_keeps_failing_is_reported(sqlite, assent_cluster):
+    shop = Shop(sqlite, assent_cluster)
+    step = shop.steps.saga_step(compensate=lambda session: 1 / 0, name="broken")(lambda session: None)
+    with pytest.raises(KeyError), shop.client.transaction("TCC", wait=0):
+        step()
+        raise KeyError
+    for wait in assent_cluster.wait_until_idle, assent_cluster.skip:
+        wait(60, allow_failures=True)
+        with pytest.raises(assent.Error, match="keeps failing.*ZeroDivisionError"):
+            wait(60)
+
+
+def test_a_test_may_freeze_its_clock(sqlite, assent_cluster, monkeypatch):
+    """It replaces what freezegun does."""
+    shop, frozen = Shop(sqlite, assent_cluster), type("FakeDatetime", (datetime,), {"__module__": "freezegun.api"})
+    reserve, now = shop.step("reserve"), frozen(2001, 2, 3, tzinfo=UTC)
+
+    @shop.process(signals=[GO])
+    def order(run, placed: frozen):
+        run.call(lambda session: reserve(1), name="reserve")
+        run.wait(GO, 60)
+
+    with monkeypatch.context() as patch:
+        for name in "time", "monotonic":
+            patch.setattr(time, name, now.timestamp)
+        order.start("one", now)
+        assert order.status("one", wait=0.1).status == "ACTIVE"
+        assent_cluster.skip(61)
+    assert (order.status("one").status, shop.events) == ("ROLLED_BACK", ["reserve", "undo reserve"])
+
+
+def test_a_worker_that_cannot_get_its_database_names_the_cause(monkeypatch):
+    monkeypatch.setattr(locks, "WAIT_SECONDS", 0.01)
+    first, second, name = locks.Locks(), locks.Locks(), f"the database {find_unused_address()}"
+    first.acquire(name)
+    with pytest.raises(TimeoutError, match=f"another test process has been using {name}"):
+        second.acquire(name)
+    first.close()
+    second.acquire(name)
+    second.close()

@@ -176,7 +176,7 @@ def test_a_late_wait_for_a_lock_ends_at_the_deadline(request, assent_node, resou
                 async with stacks.enter(client.transaction(timeout_ms=600_000)) as tx:
                     await stacks.resolve(tx.join(server.name, layer.handle))
                     for module in _database, _deadlines:
-                        monkeypatch.setattr(module, "time", types.SimpleNamespace(monotonic=lambda: monotonic() + 600))
+                        monkeypatch.setattr(module, "clock", types.SimpleNamespace(monotonic=lambda: monotonic() + 600))
                     with _deadlines.alarms._changed:
                         _deadlines.alarms._changed.notify()
                     await layer.add(account, 1)

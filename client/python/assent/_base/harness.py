@@ -19,6 +19,7 @@ class Harness:
         self.cluster: Cluster | None = None  # replaces the nodes of every client, and the URL of every service
         self.recording: Recording | None = None
         self.loop: asyncio.AbstractEventLoop | None = None  # to which the application's connections may belong
+        self.has_outbox = False  # whose table only one node at a time can read
         self.key = ""  # the default propagation key
 
     def activate(self) -> None:

@@ -10,10 +10,10 @@ An exception that interrupts one of our statements closes the connection, whose 
 import contextlib
 import functools
 import re
-import time
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, ClassVar
 
+from .._base import clock
 from .._base.blocking import resolve, shield
 from .._base.integrations import list_classes
 from .._errors import Error, add_note
@@ -181,7 +181,7 @@ class Database:
         raise NotImplementedError
 
     def _get_remaining_ms(self) -> int | None:
-        return None if self.deadline is None else max(1, int(1000 * (self.deadline - time.monotonic())))
+        return None if self.deadline is None else max(1, int(1000 * (self.deadline - clock.monotonic())))
 
     def get_name(self) -> object:
         """Of the database, if the driver knows it.  Nothing is sent."""

@@ -3,8 +3,9 @@
 import contextlib
 import os
 import threading
-import time
 from collections.abc import Callable
+
+from .._base import clock
 
 REPEAT_SECONDS = 0.5
 IDLE_SECONDS = 60.0
@@ -51,7 +52,7 @@ class Alarms:
     def _run(self) -> None:
         with self._changed:
             while True:
-                now = time.monotonic()
+                now = clock.monotonic()
                 for function in [function for function, due in self._due.items() if due <= now]:
                     self._due[function] = now + REPEAT_SECONDS
                     if function not in self._ringing:  # a server that does not respond must not delay the others

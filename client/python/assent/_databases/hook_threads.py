@@ -12,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from .._base import clock
 from .._base.methods import replace_if_imported
 from .._errors import log
 from .database import Database
@@ -68,11 +69,11 @@ def list_xids() -> list[str]:
 
 async def await_hooks(shut_down: Callable[..., Awaitable[None]], server: Any, /, *args: Any, **options: Any) -> None:
     seconds = getattr(server.config, "timeout_graceful_shutdown", None)
-    deadline = math.inf if seconds is None else time.monotonic() + seconds
+    deadline = math.inf if seconds is None else clock.monotonic() + seconds
     await shut_down(server, *args, **options)
     if xids := list_xids():  # a process that is killed can report nothing
         log.warning(WAITING, len(xids), ", ".join(xids))
-    while list_xids() and not server.force_exit and time.monotonic() < deadline:
+    while list_xids() and not server.force_exit and clock.monotonic() < deadline:
         await asyncio.sleep(0.05)
     if xids := list_xids():
         log.error("the server stops before the on_commit() hooks of %d joined requests, which may be lost", len(xids))

@@ -1,9 +1,9 @@
 """Checks that the cluster could finish a branch on the application's connection if the application died."""
 
-import time
 from collections.abc import Mapping
 from typing import Any, Literal
 
+from .._base import clock
 from .._base.scope import warn_once
 from .._errors import Error
 from .._protocol.transport import Transport, quote
@@ -51,9 +51,9 @@ verified: set[tuple[object, ...]] = set()
 
 async def fetch_resource(transport: Transport, name: str) -> Mapping[str, Any]:
     expiry, resource = transport.resources.get(name, (0.0, {}))
-    if time.monotonic() >= expiry:
+    if clock.monotonic() >= expiry:
         resource = await transport.request("GET", f"resource/{quote(name)}/kind", {})
-        transport.resources[name] = time.monotonic() + CACHE_SECONDS, resource
+        transport.resources[name] = clock.monotonic() + CACHE_SECONDS, resource
     return resource
 
 

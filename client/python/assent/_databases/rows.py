@@ -4,10 +4,10 @@ import contextlib
 import hashlib
 import re
 import secrets
-import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from .._base import clock
 from .._base import json as _json
 from .._base.call import Call, make_scoped_key, parse_begin_token
 from .._base.scope import warn_once
@@ -101,7 +101,7 @@ def has_key(definition: str) -> bool:
 
 async def check_table(database: Database, table: str) -> bool:
     """False if a view or missing privileges hide its definition."""
-    known, now = identify_table(database, table), time.monotonic()
+    known, now = identify_table(database, table), clock.monotonic()
     if not database.KINDS or (known in checked_tables and now < checked_tables[known] + CHECK_SECONDS):
         return True
     if isinstance(database, PostgreSql):
@@ -440,7 +440,7 @@ class Rows:
                     await database.execute(f"delete from {table} where xid = ? and branch = ?", key, branch)
             raise Error("CORRUPT", NO_TRANSACTIONS.format(table))
         self._needs_probe = False
-        checked_tables[identify_table(database, table)] = time.monotonic()
+        checked_tables[identify_table(database, table)] = clock.monotonic()
 
     async def _select(self, key: str) -> tuple[int, ...] | None:
         database, ids = self._database, (key, self._call.branch)

@@ -11,10 +11,10 @@ import functools
 import inspect
 import re
 import threading
-import time
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Protocol
 
+from .._base import clock
 from .._base import json as _json
 from .._base.blocking import is_blocking, make_blocking, run
 from .._base.call import Call
@@ -111,7 +111,7 @@ def delay_commit[**P, T](method: Callable[P, Coroutine[Any, Any, T]]) -> Callabl
 class BaseOutbox[C: BaseClient]:
     def __init__(self, client: C, resource: str) -> None:
         self._transport, self._find_signer = client._transport, client._find_signer
-        self._resource = resource
+        self._resource, harness.has_outbox = resource, True
         self._table: Table | None = None
         with contextlib.suppress(ImportError):  # a send reports an unsupported version
             for integration in list_integrations():
@@ -179,7 +179,7 @@ class BaseOutbox[C: BaseClient]:
         return xid
 
     def _notify_leader(self, table: Table) -> None:
-        if (now := time.monotonic()) < self._notify_at:
+        if (now := clock.monotonic()) < self._notify_at:
             return
         self._notify_at = now + 2 * ASK_SECONDS  # while this one is under way
         with contextlib.suppress(RuntimeError):  # the process or the event loop ends

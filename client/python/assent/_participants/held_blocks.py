@@ -10,10 +10,10 @@ import concurrent.futures
 import contextlib
 import os
 import threading
-import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import is_blocking, is_in_event_loop
 from .._base.handler import current_handler
 from .._base.methods import replace_if_imported, replace_once
@@ -28,7 +28,7 @@ held: dict[concurrent.futures.Future[None], tuple[object, object, float]] = {}
 @contextlib.contextmanager
 def announce_hold(source: object, handler: object) -> Iterator[None]:
     ended: concurrent.futures.Future[None] = concurrent.futures.Future()
-    held[ended] = source, handler, time.monotonic() + WAIT_SECONDS
+    held[ended] = source, handler, clock.monotonic() + WAIT_SECONDS
     try:
         yield
     finally:
@@ -40,7 +40,7 @@ async def await_held_blocks(source: object, handler: object) -> None:
     earlier = {ended: hold[2] for ended, hold in held.copy().items() if hold[0] == source and hold[1] is not handler}
     if not earlier:
         return
-    seconds = max(0, max(earlier.values()) - time.monotonic())
+    seconds = max(0, max(earlier.values()) - clock.monotonic())
     if not is_blocking.get():
         await asyncio.wait([asyncio.wrap_future(ended) for ended in earlier], timeout=seconds)
     elif not is_in_event_loop():  # or it might block their handlers

@@ -1,8 +1,8 @@
 """Deletes guard rows that are no longer needed, and above all those of consumers that have declared a retention."""
 
-import time
 from collections.abc import Iterable, Sequence
 
+from .._base import clock
 from .._databases.database import Database, Row
 from .._databases.rows import is_missing_table, lock_sqlite
 from .._errors import log
@@ -37,9 +37,9 @@ class ConsumerPruning:
         self._start, self._due = "", 0.0
 
     async def advance(self, connection: object, table: str) -> None:
-        if time.monotonic() < self._due:
+        if clock.monotonic() < self._due:
             return
-        self._due = time.monotonic() + PAUSE_SECONDS  # which also keeps other threads out
+        self._due = clock.monotonic() + PAUSE_SECONDS  # which also keeps other threads out
         try:
             async with run_alone(connection) as database:
                 await lock_sqlite(database, table)

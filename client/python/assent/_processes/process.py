@@ -6,10 +6,10 @@ The first three are a row of the outbox in a transaction of the application, and
 import copy
 import dataclasses
 import math
-import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Concatenate, Protocol, Self, cast, overload
 
+from .._base import clock
 from .._base.blocking import run
 from .._base.harness import harness
 from .._base.integrations import install_integrations, list_integrations
@@ -148,11 +148,11 @@ class BaseProcess[T]:
         await self._send("cancel", {"xid": xid, "reason": format_reason(reason) or "cancelled"})
 
     async def _fetch_state(self, xid: str, wait: float) -> ProcessState[T]:
-        path, deadline = f"process/{quote(check_id('the id of a process', xid))}", time.monotonic() + wait
+        path, deadline = f"process/{quote(check_id('the id of a process', xid))}", clock.monotonic() + wait
         poll = Poll(deadline)
         while True:
             try:
-                fields = name_fields(wait_ms=limit_wait_ms(max(0, deadline - time.monotonic())))
+                fields = name_fields(wait_ms=limit_wait_ms(max(0, deadline - clock.monotonic())))
                 found = await self._transport.request("GET", path, fields, due=math.inf)
             except Error as error:
                 if error.code != "TXN_NOT_FOUND" or not await poll.pause():  # its start may yet commit

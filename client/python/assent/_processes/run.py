@@ -9,10 +9,10 @@ import datetime
 import functools
 import inspect
 import math
-import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, NoReturn, cast, overload
 
+from .._base import clock
 from .._base.blocking import call_application, identify_caller, run, shield
 from .._base.call import Call
 from .._base.integrations import find_integration
@@ -118,7 +118,7 @@ class BaseRun:
         self._journal: list[Mapping[str, Any]] = list(body["journal"])
         self._position = 0  # of the function's next operation
         self._committed: dict[str, Any] | None = None  # the call that the next request concludes
-        self._owner, self._pause_at = identify_caller(), time.monotonic() + RUN_SECONDS
+        self._owner, self._pause_at = identify_caller(), clock.monotonic() + RUN_SECONDS
         self._is_stopped = self._is_busy = False
         self._step_prefix = f"step-{body.get('startId')}"
         self._rounds = {
@@ -226,7 +226,7 @@ class BaseRun:
             kind = callee.function.result_type
             if self._position == len(self._journal):
                 callee.function.bind(args, {})
-                if self._committed is not None and time.monotonic() > self._pause_at:
+                if self._committed is not None and clock.monotonic() > self._pause_at:
                     self._stop()
                 fields = name_fields(name=name, timeout_ms=convert_duration(timeout), retry_ms=convert_duration(retry))
                 await self._take_slot()

@@ -9,10 +9,10 @@ All attempts have the same branch and the arguments of the first, and nothing is
 import functools
 import json
 import threading
-import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import call_application
 from .._base.call import Call
 from .._base.json import name_fields
@@ -92,7 +92,7 @@ class StepTransaction(Attempt):
         self.xid = self.root.xid = begun["callXid"]
         self._note_begin(begun["incarnation"])
         self._incarnation, self._is_begun, self._attempt = begun["incarnation"], True, begun["attempt"]
-        self._deadline = time.monotonic() + self._call_fields.get("timeoutMs", TIMEOUT_MS) / 1000
+        self._deadline = clock.monotonic() + self._call_fields.get("timeoutMs", TIMEOUT_MS) / 1000
         self._first_payload = restore_floats(begun.get("payload"))
         return self._add_step(execution, self._branch, self.xid, begun)
 

@@ -14,6 +14,7 @@ import time
 import weakref
 from collections.abc import Iterable, Mapping
 
+from .._base import clock
 from .._base import json as _json
 from .._base.blocking import run
 from .._errors import Error, OutcomeUnknown, log
@@ -33,7 +34,7 @@ class Conclusion(Member):
     def __init__(self, binding: Binding | None, headers: Mapping[str, str], xid: str, branch: str) -> None:
         self.fields = {"xid": xid, "branch": branch, "committed": True}
         super().__init__(binding, PATH, headers, _json.encode_plain(self.fields).encode())
-        self.queued_at = time.monotonic()
+        self.queued_at = clock.monotonic()
 
 
 @functools.cache
@@ -94,11 +95,11 @@ class Conclusions:
 
     def flush(self) -> None:
         """Send all now, for a few seconds at most."""
-        deadline = time.monotonic() + REQUEST_SECONDS
+        deadline = clock.monotonic() + REQUEST_SECONDS
         if self.is_idle() or not self._sending.acquire(timeout=REQUEST_SECONDS):
             return
         try:
-            while self._unsettled and time.monotonic() < deadline:
+            while self._unsettled and clock.monotonic() < deadline:
                 if self._new:
                     self._send_new()
                 elif not self._failed:  # a registration has taken the others
@@ -128,7 +129,7 @@ class Conclusions:
                     self._send_new()
                 is_refused = bool(self._failed) and not self._repeat_oldest()
             with self._lock:
-                if not self._new and not self._failed and time.monotonic() > self._added_at + IDLE_SECONDS:
+                if not self._new and not self._failed and clock.monotonic() > self._added_at + IDLE_SECONDS:
                     self._has_thread = False
                     return
             pause = PAUSE_SECONDS if is_refused else 0 if self._failed else self._find_delay()
@@ -136,7 +137,7 @@ class Conclusions:
     def _find_delay(self) -> float:
         """Until the oldest new one is due."""
         with self._lock:
-            return max(0, self._new[0].queued_at + QUEUE_SECONDS - time.monotonic()) if self._new else QUEUE_SECONDS
+            return max(0, self._new[0].queued_at + QUEUE_SECONDS - clock.monotonic()) if self._new else QUEUE_SECONDS
 
     def _send_new(self) -> None:
         with self._lock:
@@ -152,7 +153,7 @@ class Conclusions:
         """Return False if it must be repeated again.  Only the holder of `_sending` removes a failed one."""
         conclusion, problem = self._failed[0], "it has failed for a minute"
         try:
-            if time.monotonic() < conclusion.queued_at + REPEAT_SECONDS:
+            if clock.monotonic() < conclusion.queued_at + REPEAT_SECONDS:
                 run(self.transport.request("POST", PATH, conclusion.fields, timeout=REQUEST_SECONDS))
                 problem = ""
         except Exception as error:

@@ -1,10 +1,10 @@
 """What the response to one attempt means, and when failed attempts amount to an outage."""
 
-import time
 from typing import Any
 
 import httpx
 
+from .._base import clock
 from .._base import json as _json
 from .._errors import Error
 from .http import Response
@@ -84,11 +84,11 @@ class Outage:
             return
         self._failed |= {index}
         if self._since is None and len(self._failed) == self._endpoints:
-            self._since = time.monotonic()
+            self._since = clock.monotonic()
 
     def is_failing(self) -> bool:
         """Whether the last attempt has failed."""
         return bool(self._failed)
 
     def is_down(self) -> bool:
-        return (since := self._since) is not None and time.monotonic() - since >= OUTAGE_SECONDS
+        return (since := self._since) is not None and clock.monotonic() - since >= OUTAGE_SECONDS

@@ -11,11 +11,12 @@ import re
 import select
 import socket
 import ssl
-import time
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 import h11
+
+from .._base import clock
 
 CONNECT_SECONDS = 2.0
 KEEPALIVE_SECONDS = 5.0
@@ -207,7 +208,7 @@ class Pool:
         with contextlib.suppress(LookupError):
             while True:
                 link, used_at = self._idle[address].pop()
-                if time.monotonic() - used_at < KEEPALIVE_SECONDS and link.is_silent():
+                if clock.monotonic() - used_at < KEEPALIVE_SECONDS and link.is_silent():
                     return link
                 link.close()
         return None
@@ -227,7 +228,7 @@ class Pool:
             raise
         idle = self._idle.get(address) or self._idle.setdefault(address, collections.deque())
         if is_reusable and len(idle) < IDLE_MAX:
-            idle.append((link, time.monotonic()))
+            idle.append((link, clock.monotonic()))
         else:
             link.close()
         return response

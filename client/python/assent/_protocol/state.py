@@ -3,10 +3,10 @@
 import contextlib
 import dataclasses
 import itertools
-import time
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import sleep
 from .._base.call import Call
 from .._base.json import name_fields
@@ -55,7 +55,7 @@ class Poll:
 
     async def pause(self) -> float:
         """Return the timeout of the next request, or 0 if the deadline has passed."""
-        if (left := self._deadline - time.monotonic()) <= 0:
+        if (left := self._deadline - clock.monotonic()) <= 0:
             return 0
         await sleep(min(self._pause, left))
         self._pause = min(2 * self._pause, POLL_SECONDS_MAX)
@@ -67,7 +67,7 @@ async def await_end(transport: Transport, state: State, deadline: float, *pendin
     poll = Poll(deadline)
     pending += "ACTIVE", "RUNNING", "COMMITTING", "ROLLING_BACK"
     while (state.status in pending or state._has_unfinished_nested) and state.outcome != "IN_DOUBT":
-        if (left := deadline - time.monotonic()) <= 0:
+        if (left := deadline - clock.monotonic()) <= 0:
             break
         try:
             state = await fetch_state(transport, state.xid, max(left - NODE_WAIT_SECONDS, 1), left)

@@ -11,13 +11,13 @@ import random
 import re
 import secrets
 import ssl
-import time
 import urllib.parse
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import httpx
 
+from .._base import clock
 from .._base import json as _json
 from .._base.blocking import is_blocking, resolve, run_concurrently, sleep
 from .._base.harness import NO_NODE, harness
@@ -101,7 +101,7 @@ def encode_request(method: str, path: str, fields: Mapping[str, Any]) -> tuple[s
 
 
 def limit_deadline(seconds: float, due: float | None) -> float:
-    now = time.monotonic()
+    now = clock.monotonic()
     return min(now + seconds, math.inf if due is None else max(due, now + URGENT_SECONDS))
 
 
@@ -312,7 +312,7 @@ class Transport:
         here, moves = self._locate(), 0  # a request changes its cluster only if that has refused it
         for rounds in itertools.count(1):
             # A third of the time for each attempt: a node that hangs leaves time for two others.
-            limit = max(min(timeout / 3 + wait, deadline - time.monotonic()), 0.1)
+            limit = max(min(timeout / 3 + wait, deadline - clock.monotonic()), 0.1)
             binding = None
             if is_down := is_urgent and here._membership.outage.is_down():
                 limit, last_tries = min(limit, URGENT_SECONDS + wait), last_tries + 1
@@ -374,7 +374,7 @@ class Transport:
                 if binding is None or last_tries >= len(here._nodes):  # without a binding, all have been probed
                     break
                 delay = 0
-            if time.monotonic() + delay >= deadline:
+            if clock.monotonic() + delay >= deadline:
                 break
             await sleep(delay)
             pause = min(2 * pause, PAUSE_SECONDS_MAX)
@@ -462,10 +462,10 @@ class Transport:
 
     async def fetch_timestamp(self) -> int:
         """After a move, wait until the target's clock has passed the source's."""
-        location, deadline = self._location, time.monotonic() + self._timeout
+        location, deadline = self._location, clock.monotonic() + self._timeout
         floor = location.timestamp
         while (timestamp := int((await self.post("tso"))["timestamp"])) <= floor and location.has_moved:
-            if time.monotonic() >= deadline:
+            if clock.monotonic() >= deadline:
                 raise Error("BUSY", "the clock of the namespace's new cluster is behind that of the old one")
             await sleep(0.05)
         if timestamp > location.timestamp:
@@ -478,8 +478,8 @@ class Transport:
             return await here.fetch_identity(due)
         if self._membership.binding is None:
             await self._learn_cluster(due)
-        elif time.monotonic() - self._membership.verified_at > FRESH_SECONDS:
-            self._membership.verified_at = time.monotonic()
+        elif clock.monotonic() - self._membership.verified_at > FRESH_SECONDS:
+            self._membership.verified_at = clock.monotonic()
             self._membership.binding.confirmed.discard(self._current)
             with contextlib.suppress(Error, Failure):
                 await self._select_node(PROBE_SECONDS)
@@ -500,7 +500,7 @@ class Transport:
                 return
             except Failure as failure:
                 delay = min(0.02 * rounds, PAUSE_SECONDS_MAX)
-                if time.monotonic() + delay >= deadline or (due is not None and self._membership.outage.is_down()):
+                if clock.monotonic() + delay >= deadline or (due is not None and self._membership.outage.is_down()):
                     raise failure.error from None
             await sleep(delay)
 
@@ -567,12 +567,12 @@ class Transport:
             leaderless = Failure("NO_LEADER", f"{node} does not know the identity of its cluster yet")
             self._membership.outage.record_failure(index, leaderless)
             raise leaderless
-        self._membership.verified_at = time.monotonic()
+        self._membership.verified_at = clock.monotonic()
         return cluster
 
     def _pass_node(self, index: int) -> None:
         self._current = (index + 1) % len(self._nodes)
-        self._forward_until = time.monotonic() + FORWARD_SECONDS
+        self._forward_until = clock.monotonic() + FORWARD_SECONDS
 
     async def _encode(self, headers: Mapping[str, str]) -> dict[bytes, bytes]:
         encoded = {check_token(name): encode_header(name, value) for name, value in headers.items()}
@@ -598,7 +598,7 @@ class Transport:
         identity = {IDENTITY_HEADER: binding.cluster.identity} if is_conclusion else binding.headers
         encoded = await self._encode({**headers, **identity})
         try:
-            if len(self._nodes) > 1 and time.monotonic() >= self._forward_until:
+            if len(self._nodes) > 1 and clock.monotonic() >= self._forward_until:
                 direct = {**encoded, b"X-Assent-Forward": b"never"}
                 response = await self._send(self._nodes[index], method, target, direct, body, limit)
                 if response.status_code != 307:
@@ -617,7 +617,7 @@ class Transport:
         node, status = self._nodes[index], response.status_code
         cluster = read_cluster(response.headers)
         if cluster == binding.cluster:
-            self._membership.verified_at = time.monotonic()
+            self._membership.verified_at = clock.monotonic()
         elif is_conclusion and cluster.identity == binding.cluster.identity:
             binding.confirmed.discard(index)  # the next request finds the new generation
         elif cluster == UNKNOWN:
@@ -641,7 +641,7 @@ class Transport:
                 if listed in binding.confirmed:
                     self._current = listed
                     return listed
-        self._forward_until = time.monotonic() + FORWARD_SECONDS
+        self._forward_until = clock.monotonic() + FORWARD_SECONDS
         return index
 
     async def _send(

@@ -82,10 +82,13 @@ class StepDatabase:
         """Yields the handle for a call of a process, which uses the application's own pool as any caller does."""
         return self.open_handle({})
 
+    def get_engine(self) -> object:
+        """That of a sessionmaker, or else the source itself."""
+        return getattr(self.source, "kw", {}).get("bind", self.source)
+
     def count_connections(self) -> int | None:
         """The most that its pool lends at a time, if that is known and limited."""
-        bind = getattr(self.source, "kw", {}).get("bind", self.source)
-        pool = getattr(bind, "pool", None)
+        pool = getattr(self.get_engine(), "pool", None)
         return None if (integration := find_integration(pool)) is None else integration.count_connections(pool)
 
     def list_suspended(self, handle: Any) -> list[Database]:

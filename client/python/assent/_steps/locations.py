@@ -1,10 +1,10 @@
 """The identity of a database with steps, which a process reads once and then only verifies."""
 
 import json
-import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from .._base import clock
 from .._databases import rows as _rows
 from .._databases.database import Database, read_error_code
 from .._databases.mysql import ER_DENIED
@@ -58,7 +58,7 @@ async def read_location(database: Database, table: str, cluster: str, may_lock: 
         return None
     token, found, column = rows[0]
     condition = f"{place} = '{found.decode() if isinstance(found, bytes) else found}'"
-    return Location(str(token), condition, time.monotonic(), column is not None)
+    return Location(str(token), condition, clock.monotonic(), column is not None)
 
 
 async def write_location(database: Database, table: str, cluster: str) -> None:
@@ -97,7 +97,7 @@ class Locations:
 
     def find(self, key: object) -> Location | None:
         known = self._known.get(key)
-        return known if known is not None and time.monotonic() < known.read_at + _rows.CHECK_SECONDS else None
+        return known if known is not None and clock.monotonic() < known.read_at + _rows.CHECK_SECONDS else None
 
     def add(self, key: object, location: Location) -> None:
         if len(self._known) >= LOCATIONS_MAX:

@@ -7,11 +7,11 @@ import asyncio
 import concurrent.futures
 import math
 import os
-import time
 import weakref
 from collections.abc import Coroutine, Mapping
 from typing import Any, NamedTuple
 
+from .._base import clock
 from .._base.blocking import is_in_event_loop, run
 from .._databases.deadlines import alarms
 from .._databases.rows import IDENTITY_KEY, is_missing_table, read_identity
@@ -97,10 +97,10 @@ class Maintenance:
         if not self.is_enabled or self._prober == (process := os.getpid()):
             return
         self._prober, self._pause = 0 if may_fork else process, PROBE_PAUSE_SECONDS
-        alarms.set(self._probe_url, time.monotonic() + FIRST_DELAY_SECONDS * may_fork)
+        alarms.set(self._probe_url, clock.monotonic() + FIRST_DELAY_SECONDS * may_fork)
         if self._process != process:
             self._process = process
-            alarms.set(self._prune_tables, time.monotonic() + FIRST_DELAY_SECONDS)
+            alarms.set(self._prune_tables, clock.monotonic() + FIRST_DELAY_SECONDS)
 
     def is_reached_by(self, cluster: str) -> bool:
         return cluster in self._reaching
@@ -145,14 +145,14 @@ class Maintenance:
                 self._report_at = None
                 return
             self._report_problem(url, found.get("error") or "another service responds there")
-        alarms.set(self._probe_url, time.monotonic() + self._pause)
+        alarms.set(self._probe_url, clock.monotonic() + self._pause)
         self._pause = min(2 * self._pause, PROBE_PAUSE_SECONDS_MAX)
 
     def _report_problem(self, url: str, problem: str) -> None:
         """A worker may have imported other steps than the service, and then expects another name."""
         if self._report_at is None:
-            self._report_at = time.monotonic() + PROBE_PATIENCE_SECONDS
-        if self._is_serving and time.monotonic() >= self._report_at:
+            self._report_at = clock.monotonic() + PROBE_PATIENCE_SECONDS
+        if self._is_serving and clock.monotonic() >= self._report_at:
             self._report_at = math.inf
             message = "the cluster cannot reach this service at %s, so no step can be undone: %r.  Check %s"
             log.error(message, url, problem, "ASSENT_SERVICE_URL")
@@ -161,7 +161,7 @@ class Maintenance:
         alarms.clear(self._prune_tables)
         if (steps := self._steps()) is None:
             return
-        alarms.set(self._prune_tables, time.monotonic() + PRUNE_PAUSE_SECONDS)
+        alarms.set(self._prune_tables, clock.monotonic() + PRUNE_PAUSE_SECONDS)
         try:
             needed_seconds = -(-self._request("GET", "service/prune-age", {})["olderThanMs"] // 1000)
         except Error as error:

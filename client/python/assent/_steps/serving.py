@@ -9,7 +9,7 @@ import re
 import urllib.parse
 from typing import NamedTuple
 
-from .._base.call import Call, Request, parse_call, parse_id, read_headers, verify_signature
+from .._base.call import Call, Expired, Request, parse_call, parse_id, read_headers, verify_signature
 from .._base.json import encode_plain
 from .._base.keys import derive_key
 from .._base.tracing import continue_trace
@@ -75,11 +75,14 @@ def verify_call(steps: Steps, name: str, request: Request) -> Call:
     prefix = urllib.parse.unquote(urllib.parse.urlsplit(url).path)
     # Whatever a proxy has done to the path, the node has signed the registered one.
     for candidate in request, dataclasses.replace(request, target=f"/assent/steps/{name}", prefix=prefix):
-        with contextlib.suppress(Refused):
+        try:
             verify_signature(candidate, derived)
             break
+        except Refused as refusal:
+            if isinstance(refusal, Expired):
+                raise
     else:
-        raise Refused("Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY", 401)
+        raise Refused("Assent-Signature is missing, or not that of this step and ASSENT_PROPAGATION_KEY", 401)
     return parse_call(request)
 
 

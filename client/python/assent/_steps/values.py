@@ -46,6 +46,11 @@ class UnknownField(Mismatch):
         super().__init__(describe_unknown(f"field {name}", describe_type(kind)))
 
 
+def find_real_type(kind: Any) -> Any:
+    """While freezegun stops the clock, `datetime` and `date` are subclasses of its own."""
+    return kind.__base__ if getattr(kind, "__module__", "") == "freezegun.api" else kind
+
+
 def describe_type(kind: object) -> str:
     return kind.__name__ if isinstance(kind, type) else str(kind)
 
@@ -190,6 +195,7 @@ def load(data: Any, kind: Any) -> Any:
 
 
 def _load(data: Any, kind: Any) -> Any:
+    kind = find_real_type(kind)
     origin, members = typing.get_origin(kind) or kind, typing.get_args(kind)
     if kind in (Any, object):
         return data
@@ -213,9 +219,9 @@ def _load(data: Any, kind: Any) -> Any:
     elif kind in PLAIN:
         if type(data) is kind or (kind is float and type(data) is int):
             return data
-    elif kind is datetime.datetime and isinstance(data, str) and data.endswith("]"):
+    elif kind is TIMES[0] and isinstance(data, str) and data.endswith("]"):
         instant, _, zone = data[:-1].partition("[")
-        time = datetime.datetime.fromisoformat(instant)
+        time = TIMES[0].fromisoformat(instant)
         return time.replace(fold=1) if zone == FOLD else time.astimezone(zoneinfo.ZoneInfo(zone))
     elif kind in (Decimal, uuid.UUID, *TIMES):
         if isinstance(data, str) or (kind is Decimal and type(data) is int):
@@ -283,7 +289,7 @@ def is_same(given: Any, loaded: Any) -> bool:
     if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
         is_same_kind = type(given) is type(loaded) or not hasattr(given, "_fields")
         return is_same_kind and len(given) == len(loaded) and all(map(is_same, given, loaded, strict=True))
-    if type(given) is not type(loaded):
+    if find_real_type(type(given)) is not find_real_type(type(loaded)):
         return False
     if dataclasses.is_dataclass(given):
         names = [field.name for field in dataclasses.fields(given)]

@@ -3,10 +3,10 @@
 import contextlib
 import dataclasses
 import functools
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import call_application
 from .._base.call import Call
 from .._databases.database import STALE_CONNECTIONS_MAX, is_disconnection, repeat_if_stale
@@ -80,7 +80,7 @@ async def enter_guard(
                 await mark_unfinished(handle, steps._table, make_plain(call))
             if has_entered:
                 raise
-            is_late = (due := work.local.database.deadline) is not None and time.monotonic() >= due
+            is_late = (due := work.local.database.deadline) is not None and clock.monotonic() >= due
             if is_disconnection(error) and stale_connections < STALE_CONNECTIONS_MAX and not is_late:
                 stale_connections += 1
                 continue

@@ -19,7 +19,8 @@ from .._protocol.conclusions import list_queues
 from .._protocol.transport import quote
 from .._transactions.client import Client
 from .callbacks import CallbackServer, run_loop, serve_callbacks
-from .databases import describe_database
+from .databases import describe_database, list_databases, name_database
+from .locks import Locks
 from .node import run_node
 
 IDLE_SECONDS = 10.0
@@ -50,32 +51,38 @@ class Cluster:
     client: Client
     """A client of the node."""
 
-    def __init__(self, client: Client, callbacks: CallbackServer, folder: Path) -> None:
-        self.client, self._callbacks, self._folder = client, callbacks, folder
+    def __init__(self, client: Client, callbacks: CallbackServer, folder: Path, locks: Locks) -> None:
+        self.client, self._callbacks, self._folder, self._locks = client, callbacks, folder, locks
         self._location = client._transport._location.cluster
         self._outboxes: set[BaseOutbox[Any]] = set()  # those whose databases this test has registered
 
-    def wait_until_idle(self, timeout: Duration = IDLE_SECONDS) -> None:
+    def wait_until_idle(self, timeout: Duration = IDLE_SECONDS, *, allow_failures: bool = False) -> None:
         """Wait until no message or callback is due, and each process has ended or waits.
 
-        A call that has failed waits for its next attempt.  At the timeout, the `Error` says what is still going on.
+        The `Error` names a callback, run or delivery that keeps failing, or at the timeout what is still going on.
+        With `allow_failures`, one that has failed waits for its next attempt, which needs a `skip()`.
         """
-        self._request("wait_until_idle", "dev/idle", {"timeoutMs": convert_duration(timeout)})
+        self._request(
+            "wait_until_idle", "dev/idle", {"timeoutMs": convert_duration(timeout), "allowFailures": allow_failures}
+        )
 
-    def skip(self, duration: Duration) -> None:
-        """Let time pass on the node, and wait for all that becomes due.  The clock of this process does not change."""
-        self._request("skip", "dev/skip", {"ms": convert_duration(duration)})
+    def skip(self, duration: Duration, *, allow_failures: bool = False) -> None:
+        """Let time pass on the node, and wait for all that becomes due.  The clock of this process does not change.
+
+        Without `allow_failures`, it ends with an `Error` at a callback, run or delivery that keeps failing.
+        """
+        self._request("skip", "dev/skip", {"ms": convert_duration(duration), "allowFailures": allow_failures})
 
     def list_messages(self) -> list[SentMessage]:
         """Wait until the node is idle, and return the messages that this test has sent, in their order."""
         self._request("list_messages", "dev/idle", {})
         return [parse_message(found) for found in self.client.request("GET", "dev/messages")["messages"]]
 
-    async def wait_until_idle_async(self, timeout: Duration = IDLE_SECONDS) -> None:
-        await asyncio.to_thread(self.wait_until_idle, timeout)
+    async def wait_until_idle_async(self, timeout: Duration = IDLE_SECONDS, *, allow_failures: bool = False) -> None:
+        await asyncio.to_thread(self.wait_until_idle, timeout, allow_failures=allow_failures)
 
-    async def skip_async(self, duration: Duration) -> None:
-        await asyncio.to_thread(self.skip, duration)
+    async def skip_async(self, duration: Duration, *, allow_failures: bool = False) -> None:
+        await asyncio.to_thread(self.skip, duration, allow_failures=allow_failures)
 
     async def list_messages_async(self) -> list[SentMessage]:
         return await asyncio.to_thread(self.list_messages)
@@ -96,6 +103,7 @@ class Cluster:
         if outbox in self._outboxes:
             return
         fields, password = await describe_database(sender)
+        self._locks.acquire(name_database(fields["address"], fields["database"]))
         if password:
             (file := self._folder / f"{id(outbox):x}").write_text(password)
             fields["passwordFile"] = str(file)
@@ -125,11 +133,16 @@ def run_server() -> Iterator[Server]:
 @contextlib.contextmanager
 def enter_cluster(server: Server) -> Iterator[Cluster]:
     """A context for one test."""
-    server.client.request("POST", "dev/reset")  # which also fails at any other node
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        locks = stack.enter_context(contextlib.closing(Locks()))
+        if endpoints := os.environ.get("ASSENT_TEST_ENDPOINTS"):
+            locks.acquire(f"the node {endpoints}")
+        for name in sorted(list_databases()) if harness.has_outbox else ():
+            locks.acquire(name)
+        server.client.request("POST", "dev/reset")  # which also fails at any other node
         stack.callback(setattr, harness, "cluster", None)
         cluster = harness.cluster = Cluster(
-            server.client, stack.enter_context(serve_callbacks(server.loop)), Path(folder)
+            server.client, stack.enter_context(serve_callbacks(server.loop)), Path(folder), locks
         )
         stack.callback(cluster._clean_up)
         yield cluster

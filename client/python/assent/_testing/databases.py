@@ -4,6 +4,7 @@ from typing import Any
 
 from .._databases.postgresql import PostgreSql
 from .._outbox.outbox import FrameworkSender
+from .._steps.steps import all_steps
 
 POSTGRESQL_PORT, MYSQL_PORT = 5432, 3306
 
@@ -29,6 +30,17 @@ async def describe_database(sender: FrameworkSender) -> tuple[dict[str, Any], st
         address = host or read_text(row[3]) if is_socket else format_address(host, int(port or MYSQL_PORT))
     fields = {"kind": kind, "address": address, "database": read_text(row[0]), "user": read_text(row[1])}
     return fields | {"tls": "prefer", "sharedWith": "*"}, password or ""
+
+
+def name_database(address: str, database: str) -> str:
+    return f"the database {database} at {address}"
+
+
+def list_databases() -> set[str]:
+    """Those of the engines that have steps, as far as their URLs tell.  A test may use them before its first send."""
+    urls: list[Any] = [getattr(steps._get_database().get_engine(), "url", None) for steps in list(all_steps)]
+    servers = [url for url in urls if url is not None and url.get_backend_name() != "sqlite"]
+    return {name_database(format_address(url.host, url.port or 0), url.database) for url in servers}
 
 
 def format_address(host: str | None, port: int) -> str:

@@ -13,6 +13,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from .._base import clock
 from .._transactions.client import Client
 from .cluster import Cluster, Server, enter_cluster, run_server
 from .node import find_program, list_node_variables
@@ -36,9 +37,9 @@ def _find_addresses(count: int) -> list[str]:
 
 
 def _await_ready(process: subprocess.Popen[bytes], url: str) -> bool:
-    deadline = time.monotonic() + _START_SECONDS
+    deadline = clock.monotonic() + _START_SECONDS
     with httpx.Client(trust_env=False) as http:
-        while process.poll() is None and time.monotonic() < deadline:
+        while process.poll() is None and clock.monotonic() < deadline:
             with contextlib.suppress(httpx.TransportError):
                 if http.get(f"{url}/readyz").is_success:
                     return True

@@ -8,10 +8,10 @@ import functools
 import os
 import re
 import ssl
-import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
+from .._base import clock
 from .._base.blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from .._base.call import Call
 from .._base.harness import harness
@@ -144,7 +144,7 @@ class BaseClient:
         return functools.partial(derive_sender_key, keys[0]) if keys else None
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
-        deadline = time.monotonic() + wait
+        deadline = clock.monotonic() + wait
         xid = xid if xid is not None else draw_xid()  # here, so that OutcomeUnknown can name it
         if signer := self._find_signer(list_urls(fields.get("steps", ()))):
             fields.setdefault("signing_key", signer(xid))
@@ -300,7 +300,7 @@ class AsyncClient(BaseClient):
 
     async def state(self, xid: str, *, wait: float = 0) -> State:
         """Get the state of a transaction, after waiting up to `wait` seconds for its end."""
-        deadline = time.monotonic() + wait
+        deadline = clock.monotonic() + wait
         pending = ["PREPARING"] if xid.startswith(PREFIX) else []  # its conclusion may be on its way
         if pending:
             await self._transport.flush_conclusions()

@@ -5,8 +5,7 @@ for the lock of the branch that blocks it.  The cluster refuses the request that
 transaction gives up.  The Java library uses the same locks.
 """
 
-import time
-
+from .._base import clock
 from .._errors import Error
 from .._protocol.transport import Transport, quote
 
@@ -23,7 +22,7 @@ class WaitReport:
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
-        self._due = time.monotonic() + DELAY_SECONDS
+        self._due = clock.monotonic() + DELAY_SECONDS
         self._locked: set[str] = set()
 
     async def _fetch_holder(self, gtrid: str) -> str:
@@ -44,7 +43,7 @@ class WaitReport:
     async def find_deadlock(self, root: str, own: set[str], blockers: list[set[str]]) -> set[str]:
         """The statement waits for one gtrid of each set in `blockers`.  Return a set that waits for `root` in turn."""
         foreign = [others for candidates in blockers if (others := candidates - own)]
-        if not foreign or len(own) > LOCKS_MAX or time.monotonic() < self._due:
+        if not foreign or len(own) > LOCKS_MAX or clock.monotonic() < self._due:
             return set()
         for gtrid in own - self._locked:
             await self._transport.post("freeze", xid=root, resource=gtrid, mode="exclusive")

@@ -13,10 +13,10 @@ import contextlib
 import contextvars
 import math
 import threading
-import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import finish_in_background, is_blocking, is_in_event_loop, shield
 from .._base.integrations import find_integration
 from .._base.json import name_fields
@@ -90,7 +90,7 @@ class DecidedTransaction(DeferredTransaction):
             self.root.query = self._caller.announce_query(self._transport.get_identity())
 
     def _get_due(self) -> float:
-        self._first_due = self._first_due or time.monotonic() + self._get_limit_ms() / 1000
+        self._first_due = self._first_due or clock.monotonic() + self._get_limit_ms() / 1000
         return self._deadline or self._first_due
 
     def _get_limit_ms(self) -> int:
@@ -99,7 +99,7 @@ class DecidedTransaction(DeferredTransaction):
     def _note_begin(self, incarnation: str) -> None:
         super()._note_begin(incarnation)
         if self._is_on_demand and self._deadline is None:
-            self._deadline = time.monotonic() + self._timeout_ms / 1000
+            self._deadline = clock.monotonic() + self._timeout_ms / 1000
         self._incarnation, self._is_begun = self.root.incarnation, True
 
     async def _post_begin(self, transport: Transport) -> None:
@@ -156,7 +156,7 @@ class DecidedTransaction(DeferredTransaction):
         if self._incomplete or self._caller.database.has_failed():
             raise Error("CONFLICT", "a registration failed inside the block" if self._incomplete else ENDED)
         check_losses(self._scope)
-        if self.root.has_work and self._deadline is not None and time.monotonic() > self._deadline:
+        if self.root.has_work and self._deadline is not None and clock.monotonic() > self._deadline:
             raise Error("TXN_DECIDED", f"the timeout of {self.xid} has passed")
         await self._claim_requests()
         if not self.root.has_work:
@@ -202,7 +202,7 @@ class DecidedTransaction(DeferredTransaction):
         await (finish_in_background(work) if isinstance(cause, asyncio.CancelledError) else work)
 
     async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
-        if not doubt and self._transport.is_failing() and self._get_due() < time.monotonic() + URGENT_SECONDS:
+        if not doubt and self._transport.is_failing() and self._get_due() < clock.monotonic() + URGENT_SECONDS:
             return False  # the caller has no time left, and the cluster's own timeout has the same effect
         if not self._is_begun:
             with shield():
@@ -234,7 +234,7 @@ class DecidedTransaction(DeferredTransaction):
 
     async def _report_commit(self) -> None:
         """Call it only with proof that the row has committed, or if it needs none."""
-        deadline, is_concluded = time.monotonic() + self._wait, not self._is_begun
+        deadline, is_concluded = clock.monotonic() + self._wait, not self._is_begun
         self.state = State(self.xid, "COMMITTED")
         # An application that chooses the xid may repeat the block, which must then find it committed.
         is_awaited = self._has_row and (self._has_confirms or not self.xid.startswith(PREFIX))

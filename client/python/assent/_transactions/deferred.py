@@ -10,10 +10,10 @@ import hashlib
 import itertools
 import secrets
 import threading
-import time
 from collections.abc import AsyncIterator, Iterator, Mapping
 from typing import Any, Self
 
+from .._base import clock
 from .._base.blocking import sleep
 from .._base.call import Call
 from .._errors import Error
@@ -115,7 +115,7 @@ class DeferredTransaction(BaseTransaction):
     async def _claim(self) -> AsyncIterator[None]:
         """Tasks and threads of the request wait here until it is known not to be a repetition."""
         while not self._lock.acquire(blocking=False):
-            if self._deadline is not None and time.monotonic() > self._deadline:
+            if self._deadline is not None and clock.monotonic() > self._deadline:
                 raise Error("TXN_DECIDED", f"the time of {self.xid} has run out")
             await sleep(0.002)
         try:

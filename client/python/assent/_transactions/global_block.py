@@ -1,10 +1,10 @@
 """The `with` statement of a transaction, from its begin to its hooks."""
 
 import contextlib
-import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
+from .._base import clock
 from .._base.integrations import list_integrations
 from .._base.scope import Block, check_inner_block, current, warn_once
 from .._databases.database import NO_COMMIT
@@ -104,7 +104,7 @@ async def run_global[T: BaseTransaction](
                     if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
                         raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
                     raise
-                deadline, has_voted = time.monotonic() + wait, True
+                deadline, has_voted = clock.monotonic() + wait, True
                 await tx._commit(0 if tx._may_block_callbacks() else wait)
             finally:
                 await tx._release()

@@ -15,11 +15,11 @@ import base64
 import contextlib
 import functools
 import threading
-import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import is_blocking, run, sleep
 from .._base.scope import Scope, current, outside
 from .._databases.database import Database, read_error_code, suppress_codes
@@ -103,7 +103,7 @@ class PostgreSqlWaiter:
         self._table_waits: dict[str, float] = {}  # by prepared id: since when
 
     def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
-        holders, now = query(connection, self.HOLDERS.format(self.session)), time.monotonic()
+        holders, now = query(connection, self.HOLDERS.format(self.session)), clock.monotonic()
         waits = self._table_waits = {gid: self._table_waits.get(gid, now) for _, gid, is_table in holders if is_table}
         gids = {gid for _, gid, _ in holders if gid and (gid not in waits or now - waits[gid] >= TABLE_WAIT_SECONDS)}
         self.blockers = [{read_gtrid(gid)} for gid in gids]
@@ -241,7 +241,7 @@ class Watch:
         tasks: list[asyncio.Task[None]] = []
         timer = None
         if is_blocking.get():
-            alarms.set(self._watch_in_thread, time.monotonic() + FIRST_PAUSE_SECONDS)
+            alarms.set(self._watch_in_thread, clock.monotonic() + FIRST_PAUSE_SECONDS)
         else:
             loop = asyncio.get_running_loop()
             timer = loop.call_later(FIRST_PAUSE_SECONDS, lambda: tasks.append(loop.create_task(self._watch())))

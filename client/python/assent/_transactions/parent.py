@@ -2,10 +2,10 @@
 
 import math
 import secrets
-import time
 from collections.abc import Mapping
 from typing import Any
 
+from .._base import clock
 from .._base.blocking import is_blocking, is_in_event_loop
 from .._base.call import Call
 from .._base.scope import Block, current
@@ -50,7 +50,7 @@ class Parent:
     def _adopt(self, begun: Mapping[str, Any]) -> None:
         self.state, self._incarnation = parse_state(begun), begun.get("incarnation", "")
         timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
-        self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
+        self._deadline = None if timeout_us is None else clock.monotonic() + timeout_us / 1e6
 
     async def _ensure_begun(self) -> None:
         """Call it before the xid is used as a parent."""
@@ -94,7 +94,7 @@ class Parent:
         return self._deadline or math.inf
 
     def _get_remaining_ms(self) -> int | None:
-        return None if self._deadline is None else max(1, int(1000 * (self._deadline - time.monotonic())))
+        return None if self._deadline is None else max(1, int(1000 * (self._deadline - clock.monotonic())))
 
     def _note_remote_work(self, name: str) -> None:
         """`name` has done work in another service, which ends with this transaction."""
@@ -174,7 +174,7 @@ class Parent:
         if self.state.outcome or self.state.status not in ("COMMITTING", "ROLLING_BACK"):
             return False
         op, steps = ("confirm", self._steps) if self.state.status == "COMMITTING" else ("cancel", self._steps[::-1])
-        deadline = time.monotonic() + CALLBACK_SECONDS
+        deadline = clock.monotonic() + CALLBACK_SECONDS
         may_follow_others = op == "cancel" and (self._has_children or bool(self._unvoted))
         done = set(self._branches)  # those that no compensation waits for
         for execution in steps:
@@ -183,7 +183,7 @@ class Parent:
             if may_follow_others and not await await_later_cancels(self._transport, execution.call, done, deadline):
                 return False
             try:
-                await execution.finish(op, time.monotonic() + CALLBACK_SECONDS)
+                await execution.finish(op, clock.monotonic() + CALLBACK_SECONDS)
             except Exception as error:
                 log.warning("a %s of %r is left to the cluster: %s", op, self.xid, type(error).__name__)
                 return False

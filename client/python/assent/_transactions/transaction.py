@@ -11,10 +11,10 @@ A branch is registered before its work begins, so the cluster knows every branch
 
 import asyncio
 import contextlib
-import time
 from collections.abc import Callable, Mapping
 from typing import Any, Literal, NamedTuple, Self
 
+from .._base import clock
 from .._base.blocking import is_blocking, run, shield
 from .._base.call import Call
 from .._base.handler import current_handler
@@ -229,7 +229,7 @@ class BaseTransaction(Parent):
     async def _await_commit(self, deadline: float) -> None:
         """Wait for the work that follows the decision."""
         if not (may_confirm := self._may_block_callbacks()):
-            self.state = await await_end(self._transport, self.state, max(deadline, time.monotonic() + self._min_wait))
+            self.state = await await_end(self._transport, self.state, max(deadline, clock.monotonic() + self._min_wait))
         if self._has_children and self._has_nested:
             earlier, self.state = self.state, await await_descendants(self._transport, self.state, deadline)
             may_confirm &= self.state is not earlier  # a confirm may read their rows
@@ -268,7 +268,7 @@ class BaseTransaction(Parent):
 
     async def _commit_branches(self) -> bool:
         """Return whether all have committed.  The leader commits the others."""
-        deadline = time.monotonic() + FINISH_MS / 1000
+        deadline = clock.monotonic() + FINISH_MS / 1000
         if self._has_nested and self._commit_order.must_await_requests():
             state = await await_descendants(self._transport, self.state, deadline)
             self.state, self._has_nested = state, state is self.state
@@ -389,10 +389,10 @@ class BaseTransaction(Parent):
         current.set(None)
         current_handler.set(None)
         is_blocking.set(False)
-        state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
+        state, limit = self.state, (self._deadline or clock.monotonic()) + HOOK_WAIT_SECONDS
         state = run(await_end(self._transport, state, limit, "PREPARING"))
         if state.status == "COMMITTED" and not state.outcome:
-            if not run(await_outermost(self._transport, self.xid, time.monotonic() + TREE_WAIT_SECONDS)):
+            if not run(await_outermost(self._transport, self.xid, clock.monotonic() + TREE_WAIT_SECONDS)):
                 log.warning("the hooks of %r run although other parts of the transaction are committing", self.xid)
             for run_hooks in self._late_hooks:
                 run_hooks()

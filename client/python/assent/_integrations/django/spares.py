@@ -6,10 +6,10 @@ options, because callers may hold every connection of that one.
 
 import contextlib
 import os
-import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ..._base import clock
 from ..._base.methods import replace_once
 from .hooks import REPLACED, SPARE, close_spare
 
@@ -45,7 +45,7 @@ def create_spare(wrapper: Any) -> Any:
 @contextlib.contextmanager
 def borrow_spare(wrapper: Any) -> Iterator[Any]:
     spare, limit = vars(wrapper).get(SPARE, (None, 0))
-    if spare is None or time.monotonic() > limit or spare.settings_dict != wrapper.settings_dict:
+    if spare is None or clock.monotonic() > limit or spare.settings_dict != wrapper.settings_dict:
         close_spare(wrapper)
         spare = create_spare(wrapper)
     vars(wrapper).pop(SPARE, None)
@@ -55,6 +55,6 @@ def borrow_spare(wrapper: Any) -> Iterator[Any]:
         vars(spare).pop(REPLACED, None)
         is_clean = not spare.errors_occurred and not spare.in_atomic_block and spare.autocommit
         if is_clean and wrapper.connection is not None and not is_pooled(wrapper) and wrapper.vendor != "sqlite":
-            vars(wrapper)[SPARE] = spare, time.monotonic() + IDLE_SECONDS
+            vars(wrapper)[SPARE] = spare, clock.monotonic() + IDLE_SECONDS
         else:
             spare.close()

@@ -40,7 +40,7 @@ def call_hooks(session: Session, transaction: SessionTransaction) -> None:
 
 def find_steps(session: Session) -> Steps:
     for steps in sorted(all_steps, key=lambda steps: not steps._is_serving):
-        bind = getattr(steps._database, "kw", {}).get("bind", steps._database)
+        bind = steps._get_database().get_engine()
         if getattr(bind, "sync_engine", bind) is session.get_bind().engine:
             return steps
     raise ValueError(NO_STEPS)
