@@ -48,6 +48,7 @@ export async function attemptCall<Tx>(
   const begun = await journal.advance<{ incarnation: string }>({ call });
   if (!begun) return;
   transaction.noteBegin(begun.incarnation);
+  transaction.noteWork(key.branch); // its row has its result
   try {
     const local = await Local.begin(core, isolation).catch((error: unknown) => {
       throw new RolledBack(error, key.xid);

@@ -1,8 +1,9 @@
 import { CommitFailed } from "./boundary.js";
+import type { State } from "./client.js";
 import { performance, sleep } from "./clock.js";
 import { readContext, runInContext } from "./context.js";
 import { CALLER_NAME, type Core, describeMissingUrl } from "./core.js";
-import { type Isolation, readText } from "./database.js";
+import type { Isolation } from "./database.js";
 import { describe, EndedByWork, hasCode, OutcomeUnknown, RolledBack } from "./errors.js";
 import { Local, type RowKey, STATE, WHERE_KEY } from "./local.js";
 import { drawHex, drawId, signQuery } from "./signature.js";
@@ -12,7 +13,8 @@ import { type Announcement, Transaction } from "./transaction.js";
 const CONFIRM_WAIT_MS = 10_000;
 const CONCLUSION_MS = 60_000;
 const COMPENSATION_WAIT_MS = 5000;
-const MIN_ROLLBACK_WAIT_MS = 1000;
+/** After a restore or an operator's action, a conclusion may find these states. */
+const CONTRADICTIONS = ["ROLLING_BACK", "ROLLED_BACK", "STOPPED"];
 
 export interface TransactionOptions {
   /** The text by which operators find the transaction, such as the number of an order. */
@@ -89,9 +91,9 @@ export class Caller<Tx> {
     try {
       result = await runInContext(local.context, () => work(local));
       transaction.end();
-      if (!transaction.failure && transaction.unvoted.size > 0) await transaction.claimRequests();
+      if (!transaction.failure && transaction.unclaimed.size > 0) await transaction.claimRequests(true);
       if (transaction.failure) throw transaction.failure.cause;
-      await (transaction.needsRow ? this.#prepareRow() : local.prepareCommit());
+      await (transaction.hasWork ? this.#prepareRow() : local.prepareCommit());
     } catch (error) {
       throw await this.#rollBack(error);
     }
@@ -102,11 +104,10 @@ export class Caller<Tx> {
     return result;
   }
 
-  /** Does all that must precede the commit of a transaction that may have steps. */
+  /** Does all that must precede the commit of a transaction with work. */
   async #prepareRow(): Promise<void> {
     const { core, transaction, local } = this;
-    if (transaction.hasBegun && performance.now() > (transaction.deadline ?? Infinity))
-      throw new Error("the transaction's timeout has passed");
+    if (performance.now() > (transaction.deadline ?? Infinity)) throw new Error("the transaction's timeout has passed");
     if (this.#marks > 0) {
       await local.prove({
         statement: `delete from assent_branch ${WHERE_KEY} and calls = ?`,
@@ -114,11 +115,7 @@ export class Caller<Tx> {
         failure: "the transaction has rolled back to a savepoint around a step",
       });
     }
-    if (!core.hasCallbacks || (!transaction.hasBegun && (await this.#isReadOnly()))) {
-      if (transaction.hasBegun || (await transaction.askIfBegun()))
-        throw new TypeError(core.hasCallbacks ? "a read-only transaction cannot have steps" : describeMissingUrl());
-      return local.prepareCommit();
-    }
+    if (!core.hasCallbacks) throw new TypeError(describeMissingUrl());
     const here = await core.table.locate();
     if (transaction.cluster === core.client) await core.table.recordClusterWithin(local);
     const row = describeCallerRow(local.isPostgresql, this.key, this.known, this.keptResult);
@@ -131,29 +128,14 @@ export class Caller<Tx> {
     this.#here = here;
   }
 
-  /** On PostgreSQL, a failed insert would abort the transaction. MariaDB and MySQL have no setting that tells. */
-  async #isReadOnly(): Promise<boolean> {
-    const { local } = this;
-    if (local.isPostgresql)
-      return readText((await local.readRow("select current_setting('transaction_read_only') as flag"))?.flag) === "on";
-    return local.query("delete from assent_branch where false").then(
-      () => false,
-      (error: unknown) => /read.only/i.test(describe(error)) || !this.known,
-    );
-  }
-
   async #delegate(here: Location): Promise<void> {
     const { transaction, core } = this;
     const { url, signingKey } = core.describeCallback(CALLER_NAME, this.key.branch);
     const incarnation = transaction.incarnation || undefined;
     const body = { ...this.key, incarnation, queryUrl: url, signingKey, payload: here };
-    const delegation = await transaction
-      .request<{ status: string; hasConfirms?: boolean }>("POST", "/transaction/delegate", body)
-      .catch((error: unknown) => {
-        if (transaction.hasBegun || !hasCode(error, "TXN_NOT_FOUND")) throw error;
-      });
+    type Delegation = { status: string; hasConfirms?: boolean };
+    const delegation = await transaction.request<Delegation>("POST", "/transaction/delegate", body);
     if (!core.isReachable) core.wakeProbe?.();
-    if (!delegation) return;
     transaction.noteBegin();
     transaction.hasConfirms ||= delegation.hasConfirms === true;
     if (delegation.status !== "PREPARING") throw new Error("the cluster has rolled the transaction back");
@@ -168,16 +150,25 @@ export class Caller<Tx> {
     if (!hasRow) throw hasRow === false || isRefused ? await this.#rollBack(cause) : new OutcomeUnknown(cause, key.xid);
   }
 
-  /** A failure rarely matters, since the cluster then queries the row. */
+  /** A failure of the request rarely matters, since the cluster then queries the row. */
   protected async conclude(): Promise<void> {
-    const { cluster, hasConfirms } = this.transaction;
+    const { cluster, hasConfirms, deadline, xid } = this.transaction;
     const [path, body] = ["/transaction/conclude", { ...this.key, committed: true }];
     const concludeLater = (): void =>
       void this.core.trackReport(
         cluster.request("POST", path, body, { purpose: "background", timeoutMs: CONCLUSION_MS }),
       );
     if (!hasConfirms) return concludeLater();
-    await cluster.request("POST", path, body, { purpose: "transaction", waitMs: CONFIRM_WAIT_MS }).catch(concludeLater);
+    const problem = await cluster
+      .request<State>("POST", path, body, { purpose: "transaction", waitMs: CONFIRM_WAIT_MS, deadline })
+      .then(
+        ({ outcome, status }) => outcome || (CONTRADICTIONS.includes(status) ? status : undefined),
+        (error: unknown) => (hasCode(error, "TXN_NOT_FOUND") ? describe(error) : concludeLater()),
+      );
+    if (problem) {
+      const cause = `the local transaction has committed, but the cluster cannot vouch for its steps (${problem})`;
+      throw new OutcomeUnknown(new Error(cause), xid);
+    }
   }
 
   /** For a transaction whose row cannot commit. */
@@ -189,7 +180,7 @@ export class Caller<Tx> {
     transaction.isHeuristic ||= cause instanceof EndedByWork;
     if (transaction.mayHaveBegun) {
       const wait = new AbortController();
-      const limit = sleep(Math.max(transaction.countRemainingMs(), MIN_ROLLBACK_WAIT_MS), undefined, wait);
+      const limit = sleep(transaction.countRemainingMs(), undefined, wait);
       await Promise.race([this.core.track(this.reportRollback()), limit]);
       wait.abort();
     }

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { Batcher, encodeBatch, type Member } from "./batch.js";
 import { clearInterval, limitWait, performance, setInterval, sleep } from "./clock.js";
 import { type Config, completeConfig, parseBaseUrl, type Settings, suggestFixture } from "./config.js";
-import { Once } from "./context.js";
+import { Once, readContext } from "./context.js";
 import { AssentError, describe, OutcomeUnknown } from "./errors.js";
 import { InDoubt, Nodes, type Reply } from "./exchange.js";
 import { drawId, signPlan } from "./signature.js";
@@ -209,7 +209,7 @@ export class Client implements Cluster {
         }
         if (error instanceof InDoubt && method !== "GET" && !isInDoubt) {
           isInDoubt = true;
-          if (generation) headers["assent-cluster-generation"] = generation;
+          if (generation && path !== "/transaction/conclude") headers["assent-cluster-generation"] = generation;
         }
         if (this.#turn === turn) this.#turn++;
         const hasTriedAll = attempts >= endpoints.length && (purpose === "probe" || failsInOutage());
@@ -223,9 +223,14 @@ export class Client implements Cluster {
     }
   }
 
-  /** Starts a saga, and waits up to `waitMs` for its end. With a propagation key, its HTTP calls are signed. */
+  /**
+   * Starts a saga, and waits up to `waitMs` for its end. With a propagation key, its HTTP calls are signed. If its
+   * `parent` is the present transaction, that one commits only once the saga is decided.
+   */
   async submit(plan: Plan, waitMs = 0): Promise<State> {
     const xid = typeof plan.xid === "string" && plan.xid ? plan.xid : drawId("saga-");
+    const { transaction } = readContext();
+    if (transaction && plan.parent === transaction.xid) await transaction.prepareNested();
     const signed = signPlan(this.settings.keys, xid, plan);
     return this.request<State>("POST", "/transaction/saga", signed === plan ? plan : { ...signed, xid }, { waitMs });
   }

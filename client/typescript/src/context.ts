@@ -3,16 +3,8 @@ import type { IncomingHttpHeaders } from "node:http";
 
 import type { Simulation } from "./check.js";
 import { shareValue } from "./copies.js";
-import type { Database } from "./database.js";
 import type { Local } from "./local.js";
 import type { Transaction } from "./transaction.js";
-
-/** A transaction that the application has begun. */
-export interface OwnTransaction {
-  tx: unknown;
-  database: Database<unknown>;
-  isOpen: boolean;
-}
 
 /** What follows a chain of calls. */
 export interface Context {
@@ -21,7 +13,7 @@ export interface Context {
   /** The database transaction that the library has begun. */
   local?: Local<unknown> | undefined;
   /** The application's own transaction, within `withOutbox()`. */
-  batch?: OwnTransaction | undefined;
+  batch?: { isOpen: boolean } | undefined;
   /** The headers of the request or message that is being handled. */
   received?: IncomingHttpHeaders;
   /** Replaces the cluster in `checkSteps()`. */
@@ -52,10 +44,10 @@ export function runInContext<T>(changes: Context, work: () => T): T {
   return storage.run({ ...readContext(), ...changes }, work);
 }
 
-/** Returns the database transaction within which the present code runs, if the library knows of one. */
-export function findOpenTransaction(): OwnTransaction | undefined {
+/** Whether the present code seems to run within a database transaction. That may be the one of another order. */
+export function isWithinTransaction(): boolean {
   const { local, batch } = readContext();
-  return [batch, local].find((one) => one?.isOpen);
+  return [batch, local].some((one) => one?.isOpen);
 }
 
 /**

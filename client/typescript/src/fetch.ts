@@ -10,7 +10,7 @@ function buildHeaders(transaction: Transaction, id: string, key: string, request
   const parent = encodeURIComponent(transaction.xid).replace(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16)}`);
   const invitation = `xid=${id},parent=${parent},incarnation=${transaction.incarnation},timeoutMs=${transaction.countRemainingMs()}`;
   const headers = new Headers(request.headers);
-  for (const name of ["decided-by", "begin", "query"]) headers.delete(`assent-${name}`); // as a gateway copies them
+  for (const name of ["decided-by", "begin", "query", "claims"]) headers.delete(`assent-${name}`); // as a gateway copies them
   headers.set(
     "assent-transaction",
     `${invitation},v1=${signRequest(key, invitation, request.method, pathname + search)}`,
@@ -19,6 +19,7 @@ function buildHeaders(transaction: Transaction, id: string, key: string, request
   if (!transaction.incarnation && transaction.labels.size > 0)
     headers.set("assent-begin", transaction.labels.toString());
   if (transaction.announcement) headers.set("assent-query", transaction.announcement.formatHeader());
+  if (transaction.openClaims) headers.set("assent-claims", transaction.openClaims);
   return headers;
 }
 
@@ -47,13 +48,13 @@ export function createFetch<Tx>(core: Core<Tx>, services: string[], send: typeof
       try {
         response = await send(request, { headers, signal, redirect: "manual" }); // a redirect would take the headers along
       } catch (error) {
-        transaction.unvoted.add(id);
+        transaction.unclaimed.add(id);
         transaction.mayHaveBegun = true;
         throw error;
       } finally {
         transaction.inFlight.delete(id);
       }
-      if (!transaction.isEnded) await readVote(transaction, id, request.method, response);
+      if (!transaction.isEnded) readVote(transaction, id, request.method, response);
       return response;
     });
   return async (input, init, owner) => {

@@ -72,7 +72,6 @@ export class Local<Tx> {
   beforeCommit: (() => Promise<unknown>)[] = [];
   afterCommit: (() => void)[] = [];
   isOpen = true;
-  readonly database: Database<unknown>;
   readonly isPostgresql: boolean;
   readonly watch: Watch;
   #queue: Promise<unknown> | undefined;
@@ -81,7 +80,6 @@ export class Local<Tx> {
     private readonly host: Host<unknown>,
     private readonly connection: Connection<Tx>,
   ) {
-    this.database = host.database;
     this.isPostgresql = host.database.dialect === "postgresql";
     this.watch = connection.watch ?? new Watch();
     contexts.set(this.watch, this.context).set(Object(connection.tx) as object, this.context);

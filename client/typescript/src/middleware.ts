@@ -8,13 +8,14 @@ import { type Context, contexts, runInContext } from "./context.js";
 import { CALLER_NAME, type Core } from "./core.js";
 import { listTargets, readTarget, respond } from "./http.js";
 import { serveReceiver } from "./receiver.js";
-import { deriveKey, isSameHash, readHeader, signQuery, signRequest } from "./signature.js";
+import { deriveKey, drawHex, isSameHash, readHeader, signQuery, signRequest } from "./signature.js";
 import { type Announcement, Transaction } from "./transaction.js";
 import { voteWithStatus } from "./vote.js";
 
 const CALLBACK = /^[^?]*\/assent\/steps\/([\w.-]+)(?:\?|$)/;
 const INVITATION =
   /^(xid=(xa-[0-9a-f]{32}),parent=([\w.~%-]{1,384}),incarnation=([0-9a-v]{16}|),timeoutMs=([1-9]\d{0,8})),v1=([0-9a-f]{64})$/;
+const CLAIMS = /^xa-[0-9a-f]{32}\.[0-9a-f]{16}(,xa-[0-9a-f]{32}\.[0-9a-f]{16}){0,30}$/;
 const QUERY = /^([!-~]{1,4096}),v1=([0-9a-f]{64})$/;
 
 /** The request cannot be joined. */
@@ -67,6 +68,10 @@ async function joinRequest<Tx>(core: Core<Tx>, request: IncomingMessage): Promis
   const transaction = new Transaction(core.client, unescape(parent), id);
   const [query, theirs] = [readHeader(headers, "query"), readHeader(headers, "cluster")];
   if (query) transaction.announcement = readAnnouncement(keys, transaction.xid, query);
+  const claims = readHeader(headers, "claims");
+  if ("assent-claims" in headers && !CLAIMS.test(claims))
+    throw new Refusal(400, "the header Assent-Claims is malformed");
+  transaction.claims = `${claims && `${claims},`}${id}.${drawHex(16)}`;
   transaction.incarnation = incarnation;
   transaction.deadline = performance.now() + Number(remainingMs);
   transaction.isDecidedByCaller = readHeader(headers, "decided-by") === "caller";
@@ -109,8 +114,6 @@ export function serveRequest<Tx>(
   } else {
     void joinRequest(core, request).then(
       (transaction) => {
-        // The transaction may have begun elsewhere, and then a request without a vote needs its claim.
-        transaction.hasBegun = transaction.incarnation !== "";
         voteWithStatus(transaction, response);
         proceed({ ...plain, transaction });
       },

@@ -1,10 +1,11 @@
 import type { Plan } from "./client.js";
 import { setTimeout, sleep } from "./clock.js";
-import { findOpenTransaction, readContext, runInContext } from "./context.js";
+import { readContext, runInContext } from "./context.js";
 import type { Core } from "./core.js";
 import { type Query, readText } from "./database.js";
 import { AssentError, describe, hasCode } from "./errors.js";
-import { findLocal, type Local, STATE } from "./local.js";
+import { findLocal, type Local } from "./local.js";
+import { chooseParent, NO_PARENT } from "./markers.js";
 import { deriveSenderKey, drawId, signPlan } from "./signature.js";
 import { collectTrace } from "./trace.js";
 
@@ -30,6 +31,11 @@ export interface SendOptions {
   delayMs?: number;
   /** Delivers the message of a step or a compensation after its own commit, whatever the global transaction does. */
   independent?: boolean;
+  /**
+   * Declares that a compensation's message only revokes those of its step, so it is discarded with them. That goes
+   * without saying if both have the same URL. Any other message is parked for an operator in that case.
+   */
+  revocation?: boolean;
 }
 
 export interface OutboxTable {
@@ -46,9 +52,6 @@ export interface Message {
   headers: string;
   delayMs: number | undefined;
 }
-
-/** The key of the guard row whose outcome a message follows. */
-type Parent = [string | null, string | null];
 
 /** Outside a transaction, PostgreSQL refuses the savepoint, and MySQL its release. */
 async function checkOpen(query: Query): Promise<void> {
@@ -127,14 +130,6 @@ export class Outbox<Tx> {
       .then(() => (this.#isNotifying = false));
   }
 
-  /** Returns the open transaction of the asynchronous context. */
-  findPresentTransaction(): Tx | undefined {
-    const present = findOpenTransaction();
-    if (present && present.database !== this.core.database)
-      throw new TypeError("this runs within a transaction of another adapter: give it a tx of its own database");
-    return present?.tx as Tx | undefined;
-  }
-
   /**
    * Returns the row's xid, or undefined if a compensation's message is discarded. A failure of `buildPayload` counts as
    * one of the send.
@@ -151,11 +146,11 @@ export class Outbox<Tx> {
     const batch = this.#batches.get(tx as object);
     if (batch) return batch.add(message);
     const local = findLocal(tx);
-    if (local) return this.#sendWithin(local, message, options.independent);
+    if (local) return this.#sendWithin(local, message, options);
     const resolution = this.#resolve(tx);
     const sending = resolution.then(({ query, watch }) => {
       const outermost = findLocal(watch);
-      return outermost ? this.#sendWithin(outermost, message, options.independent) : this.#sendAlone(query, message);
+      return outermost ? this.#sendWithin(outermost, message, options) : this.#sendAlone(query, message);
     });
     // The function may return while its nested transaction is being resolved, so its commit waits for that too.
     const present = readContext().local;
@@ -163,7 +158,8 @@ export class Outbox<Tx> {
     return sending;
   }
 
-  encode(url: string, payload: unknown, { key, delayMs, headers }: SendOptions): Message {
+  encode(url: string, payload: unknown, { key, delayMs, headers, independent, revocation }: SendOptions): Message {
+    if (independent && revocation) throw new TypeError("a message cannot be both independent and a revocation");
     if (key !== undefined && !isName(key))
       throw new RangeError("the key of a message needs 1 to 128 bytes without control characters");
     const bytes = payload instanceof Uint8Array ? Buffer.from(payload) : null;
@@ -179,7 +175,7 @@ export class Outbox<Tx> {
   }
 
   /** Returns the row's xid. */
-  async #insert(query: Query, message: Message, parent: Parent = [null, null]): Promise<string> {
+  async #insert(query: Query, message: Message, parent = NO_PARENT): Promise<string> {
     if (this.core.chooseRecorder()) return drawId("recorded-");
     const { url, key, bytes, headers, delayMs } = message;
     const { table, xidPrefix } = (this.core.outboxTable ??= await this.#findTable(query));
@@ -206,26 +202,13 @@ export class Outbox<Tx> {
   }
 
   /** Sends in a transaction that the library has begun. */
-  #sendWithin(local: Local<unknown>, message: Message, isIndependent = false): Promise<string | undefined> {
+  #sendWithin(local: Local<unknown>, message: Message, options: SendOptions): Promise<string | undefined> {
     const query: Query = (statement, values = []) => local.query(statement, ...values);
     return local.enqueue(async () => {
       if (local.step?.role === "step" && message.url.startsWith("process:"))
         throw new Error("a step cannot start, signal or cancel a process, because its rollback could not undo that");
-      const step = isIndependent ? undefined : local.step;
-      const marker = step && { xid: step.key.xid, branch: `${step.key.branch}!sent` };
-      let parent: Parent | undefined;
-      if (marker && step.role === "step") {
-        await local.put(marker, STATE.confirmed);
-        parent = [step.key.xid, step.key.branch];
-      } else if (
-        marker &&
-        step.role === "cancel" &&
-        // A plain read would take the snapshot, and a locking read of a missing row would block other branches.
-        (await local.put(marker, STATE.barred)).state === STATE.confirmed
-      ) {
-        if (message.key === undefined) return undefined;
-        parent = [step.key.xid, `!undo:${step.key.branch}`]; // the leader may discard it with the row of the step
-      }
+      const parent = options.independent ? NO_PARENT : await chooseParent(local, message, options.revocation);
+      if (!parent) return undefined;
       const xid = await this.#insert(query, message, parent);
       local.beforeCommit.push(...this.#planPosition(query, message, xid));
       const record = this.core.chooseRecorder();
@@ -263,7 +246,7 @@ export class Outbox<Tx> {
         return xid;
       }));
     this.#batches.set(tx as object, { add });
-    const batch = { tx, database: this.core.database, isOpen: true };
+    const batch = { isOpen: true };
     try {
       const result = await runInContext({ batch }, work);
       if (await last) this.#announceSoon(messages);

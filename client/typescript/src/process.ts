@@ -1,5 +1,6 @@
 // The declaration of a process, and what starts, signals, cancels and reads one.
 import type { Fields } from "./client.js";
+import { isWithinTransaction } from "./context.js";
 import { type Core, describeMissingUrl, isDeclarable, PROCESS_NAME } from "./core.js";
 import { describeFailure } from "./failure.js";
 import { copyValue, Journal, type JournalEntry, type Recorded } from "./journal.js";
@@ -50,21 +51,24 @@ export interface ProcessState<Result> {
 export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "FLAGGED";
 
 /**
- * Given a `tx`, or within a transaction of the library or `withOutbox()`, `start()`, `signal()` and `cancel()` write an
- * outbox row and return undefined. They then take effect if and only if that transaction commits.
+ * Given a `tx`, `start()`, `signal()` and `cancel()` write an outbox row and return undefined. They then take effect if
+ * and only if that transaction commits. Within a transaction they demand that option, and `null` there acts at once.
  */
 export interface Process<Tx, Input, Result, Signals> {
-  /** Returns false if a process of this name already has that id, of up to 120 bytes. Nothing changes then. */
-  start(id: string, input: Input, options?: { tx?: Tx; businessKey?: string }): Promise<boolean | undefined>;
+  /**
+   * The id has up to 120 bytes. Returns false for a repetition, which changes nothing. Fails with `EXISTS` if the id's
+   * process has another input, or has been undone.
+   */
+  start(id: string, input: Input, options?: { tx?: Tx | null; businessKey?: string }): Promise<boolean | undefined>;
   /** Signals with the same name and `signalId` count once. */
   signal<Name extends keyof Signals & string>(
     id: string,
     name: Name,
     value: Signals[Name],
-    options?: { tx?: Tx; signalId?: string },
+    options?: { tx?: Tx | null; signalId?: string },
   ): Promise<SignalFate | undefined>;
   /** Undoes the process. A direct request fails with `TXN_DECIDED` if the function has returned. */
-  cancel(id: string, options?: { tx?: Tx; reason?: string }): Promise<void>;
+  cancel(id: string, options?: { tx?: Tx | null; reason?: string }): Promise<void>;
   /** Returns the progress and the result, and waits up to `waitMs` for the end. An unknown id has `TXN_NOT_FOUND`. */
   readStatus(id: string, waitMs?: number): Promise<ProcessState<Result>>;
 }
@@ -112,16 +116,24 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
   }
 
   /** Writes a row if there is a transaction, and otherwise sends the request and returns its response. */
-  async #submit(verb: string, id: string, tx: Tx | undefined, describeBody: () => Fields): Promise<Fields | undefined> {
+  async #submit(
+    verb: string,
+    id: string,
+    tx: Tx | null | undefined,
+    describeBody: () => Fields,
+  ): Promise<Fields | undefined> {
     const buildBody = (): Fields => {
       if (typeof id !== "string" || !isName(id) || Buffer.byteLength(id) > MAX_ID_BYTES)
         throw new RangeError(`the id of a process needs 1 to ${MAX_ID_BYTES} bytes without control characters`);
       return { xid: id, ...describeBody() };
     };
-    const within = tx ?? this.outbox.findPresentTransaction();
+    if (tx === undefined && isWithinTransaction())
+      throw new TypeError(
+        `within a transaction, ${verb}() needs the option tx; null there acts at once, whatever follows`,
+      );
     const [url, options] = [`process:${verb}`, { key: `process:${id}`, independent: true }];
     const record = this.core.chooseRecorder();
-    if (within !== undefined) await this.outbox.send(within, url, buildBody, options);
+    if (tx) await this.outbox.send(tx, url, buildBody, options);
     else if (record) record(this.outbox.encode(url, buildBody(), options));
     else return this.core.track(this.core.client.request("POST", `/process/${verb}`, buildBody()));
     return undefined;
@@ -130,7 +142,7 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
   async start(
     id: string,
     input: unknown,
-    options: { tx?: Tx; businessKey?: string } = {},
+    options: { tx?: Tx | null; businessKey?: string } = {},
   ): Promise<boolean | undefined> {
     const { core, name } = this;
     const response = await this.#submit("start", id, options.tx, () => {
@@ -154,7 +166,7 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     id: string,
     name: string,
     value: unknown,
-    { tx, signalId }: { tx?: Tx; signalId?: string } = {},
+    { tx, signalId }: { tx?: Tx | null; signalId?: string } = {},
   ): Promise<SignalFate | undefined> {
     const response = await this.#submit("signal", id, tx, () => {
       const hasUndo = this.findSignal(name).undo !== undefined;
@@ -164,7 +176,7 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     return response?.fate as SignalFate | undefined;
   }
 
-  async cancel(id: string, { tx, reason }: { tx?: Tx; reason?: string } = {}): Promise<void> {
+  async cancel(id: string, { tx, reason }: { tx?: Tx | null; reason?: string } = {}): Promise<void> {
     await this.#submit("cancel", id, tx, () => ({
       reason: describeFailure(reason || "the application has cancelled the process"),
     }));

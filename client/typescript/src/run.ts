@@ -2,7 +2,7 @@
 import { attemptCall, type CallOptions } from "./call.js";
 import type { Fields } from "./client.js";
 import { performance, yieldToEventLoop } from "./clock.js";
-import { findOpenTransaction } from "./context.js";
+import { isWithinTransaction } from "./context.js";
 import { type Core, isDeclarable } from "./core.js";
 import { CallFailed, isRefusal, WaitTimedOut } from "./errors.js";
 import { describeFailure } from "./failure.js";
@@ -115,7 +115,7 @@ export class Replay<Tx> implements Run<Tx, Fields> {
 
   /** `prepare` checks the arguments, and returns what adds the entry to the journal unless the run must stop. */
   #operate<T>(label: Label, prepare: () => () => Promise<void>): Promise<T> {
-    if (findOpenTransaction()) {
+    if (isWithinTransaction()) {
       const problem = `${formatLabel(label)} cannot be within a call or another transaction`;
       this.#refuse(problem);
       throw new TypeError(problem); // a pending promise would keep that transaction open

@@ -74,10 +74,11 @@ export class Service<Tx> {
 
   /**
    * Runs `work` in a database transaction, whose commit decides all steps that it calls, here and in other services.
-   * Without a step it never contacts the cluster.
+   * Without a step or a joined request it never contacts the cluster.
    *
    * Throws `RolledBack` if the work or a step fails. Throws `OutcomeUnknown` if the commit's result cannot be
-   * determined, if a function has ended its own transaction, or if a service has responded without joining.
+   * determined, if a function has ended its own transaction, if a service has responded without joining, or if the
+   * cluster has forgotten a step that needs its confirm.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>, options: TransactionOptions = {}): Promise<T> {
     return this.#admit(() => {
@@ -118,8 +119,8 @@ export class Service<Tx> {
    * Delivers `payload` to `url` if and only if `tx` commits. It is sent as JSON, unless it is a `Uint8Array`; null with
    * a key is a tombstone.
    *
-   * The message of a step waits until the global transaction commits. If that rolls back, the messages of the step's
-   * compensation are discarded too, unless a later message of their key has left.
+   * The message of a step waits until the global transaction commits. If that rolls back, it is discarded, and so are
+   * its compensation's messages to the same URL, unless a later message of their key has left. See `revocation`.
    */
   async send(tx: Tx, url: string, payload: unknown, options: SendOptions = {}): Promise<void> {
     await this.#outbox.send(tx, url, () => payload, options);

@@ -26,10 +26,10 @@ export class Transaction {
   deadline: number | undefined;
   incarnation = "";
   announcement: Announcement | undefined;
-  /** Each step and each request that counts has confirmed the announcement. */
+  /** All work has confirmed the announcement. */
   isConfirmed = true;
-  /** It has a step or a request that counts, so the caller must write its row. */
-  needsRow = false;
+  /** It has a step or a nested transaction, here or in a called service, so the caller must write its row. */
+  hasWork = false;
   mayHaveBegun = false;
   hasBegun = false;
   hasRunStep = false;
@@ -40,8 +40,12 @@ export class Transaction {
   isHeuristic = false;
   failure: { cause: unknown } | undefined;
   failedStep: { branch: string; message: string } | undefined;
-  /** The ids of the requests without a vote to commit, also of those in flight, until they are claimed. */
-  readonly unvoted = new Set<string>();
+  /** The requests of which another copy may have run a step, until they are claimed. */
+  readonly unclaimed = new Set<string>();
+  /** One of those has an unsafe method, so a caller claims them even if nothing has begun. */
+  needsClaims = false;
+  /** Of a joined request: its id and its callers', each with its copy's token. */
+  claims: string | undefined;
   readonly inFlight = new Set<string>();
   isEnded = false;
   /** Runs after each step, and after each request that has left something in the transaction. */
@@ -51,10 +55,11 @@ export class Transaction {
   readonly #timers = new Set<NodeJS.Timeout>();
   readonly #registrations = new Set<Promise<unknown>>();
   #isQueryStored = false;
-  #confirmedBegins = 0;
+  #hasRegistered = false;
+  #workCount = 0;
   #running = 0;
   #requests = 0;
-  #firstStep: Promise<unknown> | undefined;
+  #firstWork: Promise<unknown> | undefined;
 
   constructor(
     readonly cluster: Cluster,
@@ -65,9 +70,9 @@ export class Transaction {
 
   /** Sends a request for which a step or the commit waits. */
   request<T = Fields>(method: string, path: string, body?: object, options?: RequestOptions): Promise<T> {
-    const { deadline, failure } = this;
-    // A rollback is worth reporting after the timeout too, and a caller without steps has no time limit.
-    const isBound = !failure && (this.hasBegun || this.hasRunStep);
+    const { deadline = 0, failure } = this;
+    // A rollback is worth reporting after the timeout too, and a caller without work may commit after it.
+    const isBound = !failure && deadline > 0 && (this.#isLimited || deadline > performance.now());
     return this.cluster.request(method, path, body, {
       ...options,
       purpose: "transaction",
@@ -75,16 +80,8 @@ export class Transaction {
     });
   }
 
-  /** Returns whether the cluster knows the transaction. */
-  async askIfBegun(): Promise<boolean> {
-    try {
-      const path = `/transaction/status/${encodeURIComponent(this.xid)}`;
-      this.noteBegin((await this.request<{ incarnation?: string }>("GET", path)).incarnation);
-      return true;
-    } catch (error) {
-      if (hasCode(error, "TXN_NOT_FOUND")) return false;
-      throw error;
-    }
+  get #isLimited(): boolean {
+    return this.hasWork || this.hasRunStep;
   }
 
   fail(cause: unknown): void {
@@ -93,8 +90,7 @@ export class Transaction {
 
   /** Records that the cluster knows the transaction. */
   noteBegin(incarnation = ""): void {
-    this.needsRow = this.mayHaveBegun = this.hasBegun = true;
-    this.#confirmedBegins++;
+    this.mayHaveBegun = this.hasBegun = true;
     this.deadline ??= performance.now() + DEFAULT_TIMEOUT_MS;
     this.incarnation ||= incarnation;
     if (incarnation && incarnation !== this.incarnation) {
@@ -102,10 +98,11 @@ export class Transaction {
     }
   }
 
-  /** Records a step, or a request that counts, with the caller's branch that its response has named. */
-  noteConfirmation(branch: string | null | undefined): boolean {
+  /** Records work, with the caller's branch that its response has named. Returns whether that confirms the query. */
+  noteWork(branch?: string): boolean {
     const isConfirmed = this.announcement !== undefined && branch === this.announcement.fields.callerBranch;
-    this.needsRow = true;
+    this.hasWork = this.mayHaveBegun = true;
+    this.#workCount++;
     this.isConfirmed &&= isConfirmed;
     return isConfirmed;
   }
@@ -131,6 +128,11 @@ export class Transaction {
     return this.requestId.slice(0, -16) + digest.slice(0, 16);
   }
 
+  /** The value of Assent-Claims for a further request. */
+  get openClaims(): string | undefined {
+    return this.#hasRegistered ? undefined : this.claims;
+  }
+
   get hasSentRequest(): boolean {
     return this.#requests > 0;
   }
@@ -149,10 +151,11 @@ export class Transaction {
     this.#checkOpen();
     this.#running++;
     try {
-      const before = this.#confirmedBegins;
+      const before = this.#workCount;
       const result = await work();
-      if (this.#confirmedBegins > before && !this.isEnded && !this.failure) await this.afterWork?.();
-      if (this.unvoted.size > 0 && !this.isEnded) await this.claimRequests();
+      if (this.#workCount > before && !this.isEnded && !this.failure) await this.afterWork?.();
+      // A called service cannot wait for its claims when it votes.
+      if (this.unclaimed.size > 0 && !this.isEnded) await this.claimRequests();
       return result;
     } catch (error) {
       this.fail(error);
@@ -177,52 +180,70 @@ export class Transaction {
     if (this.incarnation) {
       body.incarnation = this.incarnation;
     } else {
-      body.transactionTimeoutMs = this.countRemainingMs();
+      body.transactionTimeoutMs = this.#isLimited ? this.countRemainingMs() : DEFAULT_TIMEOUT_MS;
       for (const name of ["owner", "businessType", "businessKey"]) body[name] = this.labels.get(name) || undefined;
     }
     if (fields && !this.#isQueryStored) Object.assign(body, this.announcement?.fields);
+    if (!this.#hasRegistered || branch === this.requestId) body.claims = this.claims;
     this.mayHaveBegun = true;
     type Owner = { xid: string; incarnation?: string; callerBranch?: string };
     const registration = this.request<Owner>("POST", "/transaction/step", body);
     this.#registrations.add(registration);
     const owner = await registration.finally(() => this.#registrations.delete(registration));
+    this.#hasRegistered = true;
     if (owner.xid === this.xid) this.noteBegin(owner.incarnation); // within XA it may be an outer transaction
-    if (fields) this.#isQueryStored = this.noteConfirmation(owner.callerBranch);
+    if (fields) this.#isQueryStored = this.noteWork(owner.callerBranch);
     return { xid: owner.xid, branch };
   }
 
-  /** The first step of a joined request has that request's id, so the cluster refuses a repetition. */
-  async registerStep(describeStep: (branch: string) => Fields): Promise<RowKey> {
-    this.hasRunStep = true;
-    const isFirst = this.requestId !== "" && !this.#firstStep;
-    if (this.#firstStep) await this.#firstStep;
+  /** The first registration of a joined request has that request's id, so the cluster refuses a repetition. */
+  async #registerWork(describeStep?: (branch: string) => Fields): Promise<RowKey> {
+    const isFirst = this.requestId !== "" && !this.#firstWork;
+    if (this.#firstWork) await this.#firstWork;
     this.#checkOpen(); // a rollback may have overtaken the step
     const branch = isFirst ? this.requestId : `step-${drawHex(16)}`;
-    const fields = describeStep(branch);
-    this.hasConfirms ||= fields.confirmUrl !== undefined;
+    const fields = describeStep?.(branch);
+    this.hasConfirms ||= fields?.confirmUrl !== undefined;
     const registration = this.#register(branch, fields).catch((error: unknown) => {
       this.isRepeated ||= isFirst && hasCode(error, "BRANCH_EXISTS");
       throw error;
     });
-    if (isFirst) this.#firstStep = registration;
+    if (isFirst) this.#firstWork = registration;
     const key = await registration;
     if (this.isEnded) throw new Error("the transaction has ended");
     return key;
   }
 
+  registerStep(describeStep: (branch: string) => Fields): Promise<RowKey> {
+    this.hasRunStep = true;
+    return this.#registerWork(describeStep);
+  }
+
+  /** Precedes the begin of a nested transaction, which counts like a step that has not confirmed the announcement. */
+  prepareNested(): Promise<void> {
+    return this.run(async () => {
+      this.noteWork();
+      if (this.requestId ? !this.#firstWork : !this.hasBegun) await this.#registerWork();
+    });
+  }
+
   /**
-   * Keeps every copy of a request without a vote from running a step. If the transaction may have begun, this also
-   * begins it for certain, so that its rollback is stored.
+   * Fails the transaction if another copy of an unclaimed request has run a step, and keeps all copies from running one
+   * later. That begins the transaction for certain, so that its rollback is stored. It does nothing while no work may
+   * have begun, unless it precedes a caller's commit.
    */
-  async claimRequests(): Promise<void> {
-    if (this.hasBegun ? this.failure : !this.mayHaveBegun) return;
-    for (const id of this.unvoted) {
-      this.unvoted.delete(id);
-      await this.#register(id).catch((cause: unknown) =>
-        this.fail(new Error("a failed request may have run a step", { cause })),
-      );
-      if (this.failure) return;
-    }
+  async claimRequests(isCommitting = false): Promise<void> {
+    if (this.hasBegun ? this.failure : !this.mayHaveBegun && !(isCommitting && this.needsClaims)) return;
+    const ids = [...this.unclaimed];
+    this.unclaimed.clear();
+    const claim = (id: string): Promise<unknown> =>
+      this.#register(id).catch((cause: unknown) => {
+        const problem = hasCode(cause, "BRANCH_EXISTS")
+          ? "another copy of a request has run a step"
+          : "the cluster must confirm that a request has run no step; send one that never does with the global fetch";
+        this.fail(new Error(problem, { cause }));
+      });
+    await Promise.all(ids.map(claim));
   }
 
   /** Makes sure that no step or request in flight begins the transaction after its rollback. */
@@ -246,7 +267,7 @@ export class Transaction {
     this.isEnded = true;
     if (this.#running > 0) this.fail(new Error("a step or request was not awaited before the end of its transaction"));
     else this.#timers.forEach(clearTimeout);
-    for (const id of this.inFlight) this.unvoted.add(id);
+    for (const id of this.inFlight) this.unclaimed.add(id);
     this.mayHaveBegun ||= this.inFlight.size > 0;
     this.inFlight.clear();
   }

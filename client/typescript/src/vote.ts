@@ -31,51 +31,38 @@ function isContradictory(transaction: Transaction, id: string, status: number, v
   );
 }
 
-/** Returns whether the cluster must be asked if the transaction has begun. */
-function applyVote(transaction: Transaction, id: string, method: string, status: number, vote: Vote): boolean {
+function applyVote(transaction: Transaction, id: string, method: string, status: number, vote: Vote): void {
   const isValid = !isContradictory(transaction, id, status, vote);
-  const isEmpty = isValid && (vote.begun === "false" || (!vote.begun && vote.vote === `${id}=empty`));
-  if (!isEmpty || !SAFE_METHODS.includes(method)) transaction.noteConfirmation(vote.announced);
-  if (isValid && vote.vote === `${id}=commit`) {
+  const mayCommit = isValid && vote.vote === `${id}=commit`;
+  const isHeuristic = vote.vote === `${id}=heuristic` || (isValid && status < 300 && !vote.vote && !vote.begun);
+  if (isValid && vote.begun === "false" && !isHeuristic) {
+    // The response speaks only for one copy of its request.
+    const isSafe = SAFE_METHODS.includes(method);
+    if (!isSafe || !mayCommit) transaction.unclaimed.add(id);
+    transaction.needsClaims ||= !isSafe;
+    return;
+  }
+  transaction.noteWork(vote.announced);
+  const incarnation = isValid && /^[0-9a-v]{16}$/.test(vote.begun) ? vote.begun : "";
+  if (mayCommit || incarnation) transaction.noteBegin(incarnation); // that saves the claim before a rollback
+  if (mayCommit) {
     transaction.hasRunStep ||= vote["ran-step"] !== "";
     transaction.hasConfirms ||= vote.confirms !== "";
-    if (vote.begun && !isEmpty) transaction.noteBegin(vote.begun === "true" ? "" : vote.begun);
-    return !vote.begun;
+    return;
   }
-  const isHeuristic = vote.vote === `${id}=heuristic` || (isValid && status < 300 && !vote.vote && !vote.begun);
-  transaction.unvoted.add(id);
+  transaction.unclaimed.add(id);
   transaction.isHeuristic ||= isHeuristic;
-  if (isHeuristic || !isEmpty) {
-    const failed = new URLSearchParams(vote["failed-step"]);
-    const branch = failed.get("branch");
-    if (isValid && branch) transaction.failedStep ??= { branch, message: failed.get("message") ?? "" };
-    // An incarnation proves the begin, which saves the claim.
-    if (isValid && /^[0-9a-v]{16}$/.test(vote.begun)) transaction.noteBegin(vote.begun);
-    transaction.mayHaveBegun = true;
-    const problem = isValid ? "without a vote" : "with contradictory headers";
-    transaction.fail(new Error(`the request ${id} has got the status ${status} ${problem}. ${vote.refusal}`));
-  }
-  return false;
+  const failed = new URLSearchParams(vote["failed-step"]);
+  const branch = failed.get("branch");
+  if (isValid && branch) transaction.failedStep ??= { branch, message: failed.get("message") ?? "" };
+  const problem = isValid ? "without a vote" : "with contradictory headers";
+  transaction.fail(new Error(`the request ${id} has got the status ${status} ${problem}. ${vote.refusal}`));
 }
 
 /** Records what the response to the request `id` says. */
-export async function readVote(
-  transaction: Transaction,
-  id: string,
-  method: string,
-  response: Response,
-): Promise<void> {
+export function readVote(transaction: Transaction, id: string, method: string, response: Response): void {
   const vote = collectVote((name) => response.headers.get(name));
-  if (!applyVote(transaction, id, method, response.status, vote)) return;
-  try {
-    if (!(await transaction.askIfBegun()) && vote["ran-step"])
-      throw new Error(
-        "a service has run a step that this cluster lacks: all services must use one cluster and namespace",
-      );
-  } catch (error) {
-    transaction.mayHaveBegun = true;
-    transaction.fail(error);
-  }
+  applyVote(transaction, id, method, response.status, vote);
 }
 
 /** Returns the headers of the vote, and the status that is left of the handler's. */
@@ -110,7 +97,10 @@ function readCopiedVote(transaction: Transaction, response: ServerResponse, stat
   const vote = collectVote((name) => response.getHeader(name));
   const { requestId } = transaction;
   if (vote.vote ? !vote.vote.includes(`${requestId}=`) : !vote.begun || transaction.hasSentRequest) return;
-  if (applyVote(transaction, requestId, response.req.method ?? "", status, vote)) transaction.mayHaveBegun = true;
+  const hasUnclaimed = transaction.unclaimed.size > 0;
+  applyVote(transaction, requestId, response.req.method ?? "", status, vote);
+  if (hasUnclaimed && transaction.hasWork)
+    transaction.fail(new Error("a forwarded request has run a step, but the gateway's own requests are unclaimed"));
 }
 
 function setHeaders(response: ServerResponse, given: unknown): void {

@@ -52,7 +52,7 @@ for (const [index, name] of ADAPTER_NAMES.entries()) {
       });
       for (const id of ["first", "second"]) {
         await hooks.begin();
-        await service.transaction(() => order.start("same", id));
+        await service.transaction((tx) => order.start("same", id, { tx }));
         await node.skip(3 * DAY - 600_000);
         assert.deepEqual([await listPayloads(node), await readEvents(id)], [[], ["book"]]);
         await node.skip(600_000);
@@ -128,7 +128,7 @@ test("the recorder has what has committed, without a cluster", async (t) => {
   const [hooks, { service, transact }] = [makeHooks(t), await openShop("driver", "mariadb", { endpoints: [] })];
   const recording = recordOutbox(hooks, service);
   const order = service.declareProcess("order", { signals: { paid: {} }, run: assert.fail });
-  const place = (tx, id) => service.send(tx, TOPIC, { id }, { key: id }).then(() => order.start(id, { books: 2 }));
+  const place = (tx, id) => service.send(tx, TOPIC, { id }, { key: id }).then(() => order.start(id, { books: 2 }, { tx }));
   hooks.begin();
   await assert.rejects(service.transaction((tx) => place(tx, "lost").then(fail)), /the order fails/);
   await service.transaction((tx) => place(tx, "a"));
@@ -177,7 +177,7 @@ test("a compensation, an event, a consumer and a process continue the trace of O
   service.declareReceiver("/events", { action: note("receiver") });
   const id = await trace.getTracer("shop").startActiveSpan("order", async (span) => {
     await assert.rejects(service.transaction((tx) => step(null, tx).then(fail)), /the order fails/);
-    await service.transaction((tx) => Promise.all([service.send(tx, TOPIC, 1), service.send(tx, `${node.url}/events`, 2), order.start("traced")]));
+    await service.transaction((tx) => Promise.all([service.send(tx, TOPIC, 1), service.send(tx, `${node.url}/events`, 2), order.start("traced", null, { tx })]));
     return span.spanContext().traceId;
   });
   const { xid, headers } = (await node.readMessages()).find(({ url }) => url === TOPIC);

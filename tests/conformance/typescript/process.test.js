@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, beforeEach, test } from "node:test";
 
-import { CallFailed, Service, WaitTimedOut } from "assent";
+import { CallFailed, Refused, WaitTimedOut } from "assent";
 import { useAssent } from "assent/testing";
 
 import { openShop } from "./shop.js";
 
 const DAY = 86_400_000;
 const FAILURES = { allowFailures: true };
-const { service, database, book, record, transact, readEvents } = await openShop("driver", "postgresql", { log() {} });
+const { service, book, record, transact, readEvents } = await openShop("driver", "postgresql", { log() {} });
 const node = await useAssent({ beforeEach, after }, service);
 const doNothing = async () => undefined;
 
@@ -114,7 +114,7 @@ test("a function catches refusals, failures and timeouts, and reads its clock", 
 
 test("a start follows the application's own transaction", async () => {
   functions.set("own", doNothing);
-  const starts = { given: (tx, id) => trip.start(id, "own", { tx }), within: (tx, id) => service.withOutbox(tx, () => trip.start(id, "own")) };
+  const starts = { given: (tx, id) => trip.start(id, "own", { tx }), within: (tx, id) => service.withOutbox(tx, () => trip.start(id, "own", { tx })) };
   for (const [id, start] of Object.entries(starts)) {
     await assert.rejects(transact((tx) => start(tx, id).then(() => Promise.reject(new Error("undo")))), /undo/);
     await node.awaitIdle(60_000);
@@ -126,11 +126,13 @@ test("a start follows the application's own transaction", async () => {
 });
 
 test("a start is refused where it could not follow its transaction", async () => {
-  const step = service.declareStep("starter", { action: () => trip.start("in-step", null), compensate: doNothing });
+  const step = service.declareStep("starter", { action: (tx) => trip.start("in-step", null, { tx }), compensate: doNothing });
   await assert.rejects(service.transaction((tx) => step(null, tx)), /a step cannot start/);
-  const other = new Service({ ...database }, { endpoints: [] });
-  await assert.rejects(other.transaction(() => trip.start("elsewhere", null)), /another adapter/);
-  await assert.rejects(service.transaction(async () => void trip.start("unawaited", new Date()).catch(doNothing)), /plain JSON/);
+  await assert.rejects(service.transaction(() => trip.start("implicit", null)), /start\(\) needs the option tx/);
+  await assert.rejects(transact((tx) => service.withOutbox(tx, () => trip.cancel("implicit"))), /cancel\(\) needs the option tx/);
+  functions.set("at-once", doNothing);
+  assert.equal(await service.transaction(() => trip.start("at-once", "at-once", { tx: null })), true);
+  await assert.rejects(service.transaction(async (tx) => void trip.start("unawaited", new Date(), { tx }).catch(doNothing)), /plain JSON/);
 });
 
 test("the status of another process is not taken for one's own", async () => {

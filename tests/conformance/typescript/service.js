@@ -19,9 +19,9 @@ async function request(url, init, within) {
   if (response.status !== 200) throw new Error(`${url} has responded with ${response.status}`);
 }
 
-async function record(tx, { id, send, hook }, event) {
+async function record(tx, { id, send, hook, unkeyed }, event, revocation = false) {
   await adapter.record(tx, id, event);
-  if (send) await service.send(tx, send, { id, event }, { key: "journal" });
+  if (send) await service.send(tx, send, { id, event }, { key: unkeyed ? undefined : "journal", revocation });
   if (hook) await request(hook, {}, tx);
 }
 
@@ -30,7 +30,10 @@ const makeAction = (event, makeResult) => async (tx, action) => {
   if (action.fail) throw new Refused("the step was told to fail");
   return makeResult?.(action);
 };
-const makeCallback = (makeEvent) => (tx, call) => record(tx, call.argument, makeEvent(call));
+const makeCallback = (makeEvent) => (tx, call) => {
+  const { send, undoSend = send, revocation } = call.argument;
+  return record(tx, { ...call.argument, send: undoSend }, makeEvent(call), revocation);
+};
 
 const book = service.declareStep("book", {
   action: makeAction("book", ({ id }) => id.toUpperCase()),
@@ -49,6 +52,8 @@ const charge = service.declareStep("charge", {
   alwaysCompensate: true,
 });
 
+const note = service.declareStep("note", { fields: { id: true }, action: makeAction("note"), compensate: makeCallback(() => "unnote") });
+
 service.declareReceiver("/receive", {
   async action(tx, { id, fail }) {
     await record(tx, { id }, "received");
@@ -57,9 +62,9 @@ service.declareReceiver("/receive", {
   compensate: (tx, { argument }) => record(tx, { id: argument.id }, "unreceived"),
 });
 
-async function call({ url, actions, key, hook, await: isAwaited = true }, within) {
+async function call({ url, actions, key, hook, outside, await: isAwaited = true }, within) {
   const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }) };
-  const response = request(url, { method: "POST", headers, body: JSON.stringify({ actions, key }) }, within);
+  const response = request(url, { method: "POST", headers, body: JSON.stringify({ actions, key }) }, !outside && within);
   if (isAwaited) return response;
   response.catch((error) => console.error(error.message));
   if (hook) await request(hook);
@@ -100,17 +105,21 @@ const script = service.declareProcess("script", {
   },
 });
 
+const describeSagaStep = ({ url, payload }) => ({ actionUrl: url, compensateUrl: url, payload });
+
 const ACTIONS = {
-  "process-start": ({ xid, input }) => script.start(xid, input),
-  "process-signal": ({ xid, name, value, signalId }) => script.signal(xid, name, value, { signalId }),
-  "process-cancel": ({ xid }) => script.cancel(xid),
+  "process-start": ({ xid, input }, tx) => script.start(xid, input, { tx }),
+  "process-signal": ({ xid, name, value, signalId }, tx) => script.signal(xid, name, value, { tx, signalId }),
+  "process-cancel": ({ xid }, tx) => script.cancel(xid, { tx }),
   refuse: () => Promise.reject(new Refused("the action refuses")),
   book,
   hold,
   charge,
+  note: ({ id }, within) => note({ id }, within),
   call,
   send: ({ id, url }, tx) => service.send(tx, url, { id, event: "order" }, { key: "journal" }),
-  saga: ({ steps }, tx) => service.startSaga(tx, { steps: steps.map(({ url, payload }) => ({ actionUrl: url, compensateUrl: url, payload })) }),
+  saga: ({ steps }, tx) => service.startSaga(tx, { steps: steps.map(describeSagaStep) }),
+  nested: ({ steps }, within) => service.client.submit({ parent: getXid(within), steps: steps.map(describeSagaStep) }),
   hook: ({ url }, within) => request(url, {}, within),
   sql: ({ sql }, tx) => adapter.run(tx, sql),
   savepoint: ({ actions }, tx) => adapter.undo(tx, (inner) => runActions(actions, inner)),
