@@ -213,8 +213,8 @@ def a_caller_delegates_until_its_probe_succeeds(shop, _, id):
 # ---- nested transactions ----
 
 def can_nest(service):
-    """The other libraries cannot name a parent."""
-    return service.label.partition(":")[0] in ("java", "python")
+    """The library of Go cannot name a parent."""
+    return service.label.partition(":")[0] != "go"
 
 
 def make_nested_saga(service, id):

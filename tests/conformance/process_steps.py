@@ -117,7 +117,12 @@ def a_running_process_can_change_to_a_call_of_one_step(shop, id):
         check_process(shop, id, "COMMITTED", ["done:first", "yes"], ["call:first"])
 
 
-@add_to(PAIRED, when=are_new)
+def can_call_from_step(shop, stock):
+    """In Go and TypeScript, the requests of a step join nothing."""
+    return are_new(shop, stock) and shop.label.partition(":")[0] in ("java", "python")
+
+
+@add_to(PAIRED, when=can_call_from_step)
 def an_attempt_of_a_call_of_one_step_with_other_work_is_compensated(shop, stock, id):
     """Its key has been voided, so the next attempt has another."""
     booked = draw_id()

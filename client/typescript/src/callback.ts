@@ -4,7 +4,7 @@ import { queryCaller } from "./caller.js";
 import { CALLBACK_PATH, CALLER_NAME, type Core, PROBE_NAME, PROCESS_NAME } from "./core.js";
 import { type Answer, serveCall } from "./http.js";
 import { nameService } from "./maintenance.js";
-import { type RunBody, runProcess, type UndoBody, undoProcess } from "./process.js";
+import { type RunBody, runProcess, type UndoBody, undoProcess } from "./process-callbacks.js";
 import { deriveKey, readHeader, readId, verifyCall } from "./signature.js";
 import { type CallbackBody, runCallback } from "./step.js";
 import type { Location } from "./table.js";
@@ -42,8 +42,9 @@ export function serveCallback<Tx>(
       return committed ? [200, { step: "done", ...committed }] : [409, { step: "absent" }];
     }
     if (name === PROCESS_NAME && op === "callback") {
-      await runProcess(core, key.xid, readHeader(headers, "incarnation"), JSON.parse(body.toString()) as RunBody);
-      return [200, { step: "done" }];
+      const run = JSON.parse(body.toString()) as RunBody;
+      const hasRun = await runProcess(core, key.xid, readHeader(headers, "incarnation"), run);
+      return hasRun ? [200, { step: "done" }] : [429, "all connections of this instance are in use"];
     }
     if (name === PROCESS_NAME && op === "compensate") {
       await undoProcess(core, key, JSON.parse(body.toString()) as UndoBody);

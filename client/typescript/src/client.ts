@@ -185,6 +185,9 @@ export class Client implements Cluster {
     const headers: Record<string, string> = { ...collectTrace(injectTrace), "idempotency-key": randomUUID() };
     const mayShare = purpose && SHARED_PATHS.includes(target) && Buffer.byteLength(encoded ?? "") <= MAX_SHARED_BYTES;
     const failsInOutage = (): boolean => (purpose === "transaction" || this.#isClosing) && this.#nodes.isDown;
+    // An attempt in an outage is short, so a read learns that the outage has ended before it waits.
+    if (waitMs && method === "GET" && failsInOutage())
+      await this.request(method, path, body, { ...options, waitMs: 0 });
     const attemptMs = (purpose === "background" ? TIMEOUT_MS : timeoutMs) / 3 + waitMs; // a step may share that attempt
     const expire = (): Error => new AssentError("UNREACHABLE", `no node responds at ${endpoints.join(", ")}`, false);
     let isInDoubt = false;
@@ -242,7 +245,10 @@ export class Client implements Cluster {
 
   /** Returns the state of a transaction, and waits up to `waitMs` for its end. An unknown xid has `TXN_NOT_FOUND`. */
   readStatus(xid: string, waitMs = 0): Promise<State> {
-    return this.request("GET", `/transaction/status/${encodeURIComponent(xid)}`, undefined, { waitMs });
+    return this.request("GET", `/transaction/status/${encodeURIComponent(xid)}`, undefined, {
+      waitMs,
+      purpose: "transaction",
+    });
   }
 
   /** Closes the connections, once `pending` has ended. Until then, no request outlasts an outage. */

@@ -6,6 +6,7 @@ import type { Message, OutboxTable } from "./outbox.js";
 import type { ProcessDeclaration } from "./process.js";
 import type { Receiver } from "./receiver.js";
 import { deriveKey } from "./signature.js";
+import { Slots } from "./slots.js";
 import type { Declaration } from "./step.js";
 import { GuardTable, type Location } from "./table.js";
 
@@ -13,6 +14,7 @@ export const CALLBACK_PATH = "/assent/steps/";
 export const CALLER_NAME = "assent-caller";
 export const PROBE_NAME = "assent-probe";
 export const PROCESS_NAME = "assent-process";
+const DEFAULT_POOL_SIZE = 10;
 
 /** By their services. */
 export const cores = new WeakMap<object, Core<unknown>>();
@@ -45,6 +47,8 @@ export class Core<Tx> {
   /** By their present and former names. */
   readonly steps = new Map<string, Declaration<Tx>>();
   readonly processes = new Map<string, ProcessDeclaration<Tx>>();
+  /** One for each connection that the calls of processes can get. */
+  readonly runSlots: Slots;
   /** By their paths. */
   readonly receivers = new Map<string, Receiver<Tx>>();
   /** The application has a `fetch` that joins. */
@@ -64,6 +68,7 @@ export class Core<Tx> {
     config: Config,
   ) {
     this.client = new Client(config);
+    this.runSlots = new Slots(database.poolSize || DEFAULT_POOL_SIZE);
     this.table = new GuardTable(database, this.client);
   }
 

@@ -46,6 +46,8 @@ export interface Login {
 /** Adapts a driver or an ORM. `assent/pg` and the other entry points provide one. */
 export interface Database<Tx> {
   dialect: Dialect;
+  /** The connections of the pool for callers, and so the processes that make calls at once. By default it is 10. */
+  poolSize?: number | undefined;
   /** In the pool for steps, the first statement is always one of the library. */
   begin(pool: PoolName, isolation?: Isolation): Promise<Connection<Tx>>;
   /** For a nested transaction, or one of the application. It has a `watch` if the library has begun the outermost. */
@@ -76,6 +78,7 @@ export function checkPools(callers: object, steps: object): void {
 export function wrapDatabase<Tx, Wrapped>(database: Database<Tx>, wrap: (tx: Tx) => Wrapped): Database<Wrapped> {
   return {
     dialect: database.dialect,
+    poolSize: database.poolSize,
     readLogin: database.readLogin,
     async begin(pool, isolation): Promise<Connection<Wrapped>> {
       const connection = await database.begin(pool, isolation);

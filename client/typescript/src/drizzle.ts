@@ -37,6 +37,7 @@ export function adaptDrizzle<Tx>(callers: Drizzle<Tx>, steps: Drizzle<Tx>): Data
   const driver: Database<unknown> = isMysql ? adaptMysql2(first, second) : adaptPg(first, second);
   return {
     dialect: driver.dialect,
+    poolSize: driver.poolSize,
     readLogin: driver.readLogin,
     async begin(pool, isolation): Promise<Connection<Tx>> {
       const connection = await driver.begin(pool, isolation);

@@ -59,7 +59,7 @@ export class EndedByWork extends Error {
   }
 }
 
-/** What the action of a receiver or of `handleStep()` throws to decline its step, and a call of a process to decline. */
+/** Declines for good. A step, a receiver, a call of a process, or a process itself throws it. */
 export class Refused extends Error {
   static {
     shareClass(this, "Refused");
@@ -80,7 +80,7 @@ export class CallFailed extends Error {
     readonly callName: string,
     /** The message of the work's error. A replay could not give the error itself. */
     readonly reason: string,
-    /** The work has thrown `Refused`. Otherwise it has failed until its `retryMs` had passed. */
+    /** The work or one of its steps has thrown `Refused`. Otherwise its `retryMs` has passed, or an operator has failed it. */
     readonly isRefused: boolean,
   ) {
     super(`the call ${callName} has ${isRefused ? "refused" : "failed"}: ${reason}`);
@@ -111,6 +111,11 @@ export function listCauses(error: unknown): unknown[] {
 /** Whether the error is a `Refused`, or is caused by one. */
 export function isRefusal(error: unknown): boolean {
   return listCauses(error).some((cause) => cause instanceof Refused);
+}
+
+/** Whether the error undoes a process that does not catch it. */
+export function isDecision(error: unknown): boolean {
+  return listCauses(error).some((cause) => [Refused, CallFailed, WaitTimedOut].some((type) => cause instanceof type));
 }
 
 function isError(value: unknown): value is Error {

@@ -5,10 +5,10 @@
  * fields of an array are those of its elements. `true` accepts any value, such as a dictionary. A field that is
  * `"removed"` may still be in stored values, and is left out of them.
  */
-export type Fields<T> = true | FieldsOfObject<NonNullable<T>>;
+export type Fields<T> = true | FieldsOfObject<T>;
 
 type FieldsOfObject<T> = T extends readonly (infer Element)[]
-  ? FieldsOfObject<NonNullable<Element>>
+  ? FieldsOfObject<Element>
   : T extends object
     ? { [Name in keyof T]-?: Fields<T[Name]> } & Record<string, AnyFields | "removed">
     : never;
@@ -18,7 +18,7 @@ export type AnyFields = true | { [name: string]: AnyFields | "removed" };
 /** The option `Name`, which is required if `T` has fields. */
 export type FieldsOption<Name extends string, T> = unknown extends T
   ? { [_ in Name]?: AnyFields }
-  : [FieldsOfObject<NonNullable<T>>] extends [never]
+  : [FieldsOfObject<T>] extends [never]
     ? { [_ in Name]?: true }
     : { [_ in Name]: NoInfer<Fields<T>> };
 
@@ -27,14 +27,14 @@ export function readFields<T>(value: T, fields: AnyFields | undefined, what: str
   if (fields === undefined || fields === true || typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map((element: unknown) => readFields(element, fields, what, path)) as T;
   const entries = Object.entries(value).flatMap(([name, member]: [string, unknown]) => {
-    if (!Object.hasOwn(fields, name)) throw new UnknownField(`${what} has the field ${path}${name}`);
+    if (!Object.hasOwn(fields, name)) {
+      const remedy = `list it in the declaration's fields, if need be as "removed"`;
+      throw new OutdatedCode(`${what} has the field ${path}${name}, which this code does not know: ${remedy}`);
+    }
     return fields[name] === "removed" ? [] : [[name, readFields(member, fields[name], what, `${path}${name}.`)]];
   });
   return Object.fromEntries(entries) as T;
 }
 
-export class UnknownField extends TypeError {
-  constructor(finding: string) {
-    super(`${finding}, which this code does not know: list it in the declaration's fields, if need be as "removed"`);
-  }
-}
+/** The code does not fit what is stored. The message has no business data, so the cluster may show it. */
+export class OutdatedCode extends TypeError {}

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Core } from "./core.js";
-import { UnknownField } from "./fields.js";
+import { OutdatedCode } from "./fields.js";
 import { ExpiredSignature, readHeader, readId } from "./signature.js";
 import { continueTrace } from "./trace.js";
 
@@ -56,7 +56,7 @@ export async function serveCall<Tx>(
       `assent: the ${JSON.stringify(op)} of ${what} has failed for ${JSON.stringify(xid)}`,
       error,
     );
-    if (error instanceof UnknownField) return [500, `${what}: ${error.message}`];
+    if (error instanceof OutdatedCode) return [500, `${what}: ${error.message}`];
     return [500, `a callback of ${what} has failed; see the service's log`]; // the error may have business data
   });
   try {

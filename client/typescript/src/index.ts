@@ -24,4 +24,4 @@ export type { Process, ProcessOptions, ProcessState, Signal, SignalFate } from "
 export type { ReceiverOptions } from "./receiver.js";
 export type { Run } from "./run.js";
 export { Service } from "./service.js";
-export type { Call, Callback, Step, StepOptions } from "./step.js";
+export type { Call, Callback, Step, StepFields, StepOptions } from "./step.js";

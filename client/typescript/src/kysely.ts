@@ -119,11 +119,20 @@ function beginTransaction<Tx>(dialect: Dialect, db: Kysely<Tx>, isolation?: Isol
   );
 }
 
-/** Adapts Kysely. Steps and their callbacks run in the second instance, which needs a pool of its own. */
-export function adaptKysely<Tx>(dialect: Dialect, callers: Kysely<Tx>, steps: Kysely<Tx>): Database<Tx> {
+/**
+ * Adapts Kysely. Steps and their callbacks run in the second instance, which needs a pool of its own. Give the size of
+ * the first pool unless it is 10.
+ */
+export function adaptKysely<Tx>(
+  dialect: Dialect,
+  callers: Kysely<Tx>,
+  steps: Kysely<Tx>,
+  poolSize?: number,
+): Database<Tx> {
   checkPools(callers, steps);
   return {
     dialect,
+    poolSize,
     begin: (pool, isolation) => beginTransaction(dialect, pool === "steps" ? steps : callers, isolation),
     resolve: async (tx) => ({
       query: buildQueuedQuery(dialect, tx),

@@ -63,7 +63,7 @@ interface Host<Tx> {
 /** A database transaction, with the statements on its guard rows. */
 export class Local<Tx> {
   /** Of a step or callback. */
-  step?: { key: RowKey; role: "step" | "confirm" | "cancel" };
+  step?: { key: RowKey; role: "step" | "confirm" | "cancel"; isInCall?: boolean };
   /** A caller adds its global transaction. */
   readonly context: Context = { ...readContext(), transaction: undefined, local: this, batch: undefined };
   /** The last statement before the commit. */

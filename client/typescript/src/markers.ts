@@ -7,6 +7,8 @@ import { type Local, STATE } from "./local.js";
 type Parent = readonly [string | null, string | null];
 
 export const NO_PARENT: Parent = [null, null];
+/** The states of a marker. */
+const [SENT, SENT_IN_CALL] = [STATE.confirmed, STATE.compensated];
 
 /**
  * A step leaves markers, which are guard rows that say that it has sent something, and where. Its compensation reads
@@ -23,12 +25,15 @@ export async function chooseParent(
   const sent = { xid, branch: `${branch}!sent` };
   const destination = { xid, branch: `!to:${hash("sha256", `${branch}\n${url}`).slice(0, 32)}` };
   if (local.step.role === "step") {
-    await local.put(sent, STATE.confirmed);
-    await local.put(destination, STATE.confirmed);
-    return [xid, branch];
+    const { isInCall } = local.step;
+    await local.put(sent, isInCall ? SENT_IN_CALL : SENT);
+    await local.put(destination, SENT);
+    return [xid, isInCall ? `!call:${branch}` : branch];
   }
-  if ((await local.put(sent, STATE.barred)).state !== STATE.confirmed) return NO_PARENT;
-  if (!isRevocation && (await local.put(destination, STATE.barred)).state !== STATE.confirmed)
-    return [xid, `!park:${branch}`];
-  return key === undefined ? undefined : [xid, `!undo:${branch}`]; // the leader may discard it with the step's row
+  const { state } = await local.put(sent, STATE.barred);
+  if (state !== SENT && state !== SENT_IN_CALL) return NO_PARENT;
+  const step = state === SENT_IN_CALL ? `!call:${branch}` : branch;
+  if (!isRevocation && (await local.put(destination, STATE.barred)).state !== SENT) return [xid, `!park:${step}`];
+  // Only the leader knows whether the message of a call, or a later one with this key, has left.
+  return key === undefined && state === SENT ? undefined : [xid, `!undo:${step}`];
 }

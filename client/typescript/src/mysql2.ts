@@ -96,6 +96,7 @@ export function adaptMysql2(callers: Pool, steps: Pool): Database<PoolConnection
   checkPools(callers, steps);
   return {
     dialect: "mysql",
+    poolSize: callers.pool.config.connectionLimit,
     begin: (pool, isolation) => beginTransaction(pool === "steps" ? steps : callers, isolation),
     async readLogin(): Promise<Login> {
       const connection = await steps.getConnection();

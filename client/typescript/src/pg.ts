@@ -115,6 +115,7 @@ export function adaptPg(callers: Pool, steps: Pool): Database<PoolClient> {
   checkPools(callers, steps);
   return {
     dialect: "postgresql",
+    poolSize: callers.options.max,
     begin: (pool, isolation) => beginTransaction(pool === "steps" ? steps : callers, pool === "steps", isolation),
     async readLogin(): Promise<Login> {
       const client = await steps.connect();

@@ -80,15 +80,20 @@ function extendClient(client: Client, watch: Watch): Client {
   return client.$extends({ client: { $assentWatch: () => watch }, query: { $allOperations } });
 }
 
-/** Adapts Prisma Client. Steps and their callbacks run in the second client, which needs a pool of its own. */
+/**
+ * Adapts Prisma Client. Steps and their callbacks run in the second client, which needs a pool of its own. Give the
+ * size of the first pool unless it is 10.
+ */
 export function adaptPrisma<Given extends { $transaction: unknown }>(
   dialect: Dialect,
   callers: Given,
   steps: Given,
+  poolSize?: number,
 ): Database<PrismaTransaction<Given>> {
   checkPools(callers, steps);
   return {
     dialect,
+    poolSize,
     begin: (pool, isolation) =>
       holdTransaction(dialect, (hold, explain) => {
         const watch = new Watch();

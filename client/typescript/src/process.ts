@@ -3,26 +3,31 @@ import type { Fields } from "./client.js";
 import { isWithinTransaction } from "./context.js";
 import { type Core, describeMissingUrl, isDeclarable, PROCESS_NAME } from "./core.js";
 import { describeFailure } from "./failure.js";
-import { copyValue, Journal, type JournalEntry, type Recorded } from "./journal.js";
-import type { RowKey } from "./local.js";
+import type { FieldsOption } from "./fields.js";
+import { copyValue, type JournalEntry, type Recorded } from "./journal.js";
 import { isName, type Outbox } from "./outbox.js";
-import { Replay, type Run } from "./run.js";
-import { runCallback } from "./step.js";
+import type { Run } from "./run.js";
 
 const MAX_ID_BYTES = 120;
-const NEEDS_COLUMN = "a process stores results in assent_branch: run alter table assent_branch add column result text";
 
-/** Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`. */
-export interface Signal<V, Tx = unknown, Input = unknown> {
+/** Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`. `fields` lists those of `V`. */
+export type Signal<V, Tx = unknown, Input = unknown> = SignalSettings<V, Tx, Input> & FieldsOption<"fields", V>;
+
+interface SignalSettings<V, Tx, Input> {
   /** Undoes the signal, once, if the process is undone or does not use it. */
   undo?: (tx: Tx, input: Input, value: V) => Promise<unknown>;
+  /** Declares that nothing is lost if it is not used, as with an approval. Otherwise that needs an undo, or is flagged. */
+  harmless?: boolean;
 }
 
 export interface ProcessOptions<Tx, Input, Result, Signals> {
-  /** Is stored with each start, so that changed code can branch on `run.version`. By default it is 0. */
+  /**
+   * Is stored with each start, so that changed code can branch on `run.version`. By default it is 0. An instance leaves
+   * the processes of a higher version alone.
+   */
   version?: number;
   signals?: { [Name in keyof Signals]: Signal<Signals[Name], Tx, Input> };
-  /** Undoes what the starting transaction has committed, once, after all else is undone. */
+  /** Undoes what the starting transaction has committed, once, after all else is undone. Its `tx` may call steps. */
   undo?: (tx: Tx, input: Input) => Promise<unknown>;
   /** Is replayed after each wait. It may depend only on its input and on `run`, and have effects only within calls. */
   run: (run: Run<Tx, NoInfer<Signals>>, input: Input) => Promise<Result>;
@@ -32,11 +37,11 @@ export interface ProcessState<Result> {
   xid: string;
   name: string;
   version: number;
-  /** `ACTIVE` until the process is decided, and in the end `COMMITTED` or `ROLLED_BACK`. */
+  /** `ACTIVE` or `SUSPENDED` until the process is decided, and in the end `COMMITTED` or `ROLLED_BACK`. */
   status: string;
   /** If the process has one, its `status` cannot be taken at face value. */
   outcome?: string;
-  /** What the function has returned. */
+  /** What the function has returned. It is absent if an operator has ended the process. */
   result?: Recorded<Result>;
   /** Of a rollback. */
   reason?: string;
@@ -48,7 +53,7 @@ export interface ProcessState<Result> {
   signals: Fields[];
 }
 
-export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "FLAGGED";
+export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "DISCARDED" | "FLAGGED";
 
 /**
  * Given a `tx`, `start()`, `signal()` and `cancel()` write an outbox row and return undefined. They then take effect if
@@ -73,16 +78,6 @@ export interface Process<Tx, Input, Result, Signals> {
   readStatus(id: string, waitMs?: number): Promise<ProcessState<Result>>;
 }
 
-/** What a run and an undo both get. */
-interface Start {
-  name: string;
-  version?: number;
-  input?: unknown;
-}
-
-export type RunBody = Start & { startedMs: number; journal: JournalEntry[] };
-export type UndoBody = Start & { signal?: string; value?: unknown };
-
 function checkText(text: string | undefined, what: string): void {
   if (text !== undefined && !(typeof text === "string" && isName(text)))
     throw new RangeError(`${what} needs 1 to 128 bytes without control characters`);
@@ -95,7 +90,7 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     private readonly core: Core<Tx>,
     private readonly outbox: Outbox<Tx>,
     private readonly name: string,
-    readonly options: ProcessOptions<Tx, unknown, unknown, Fields>,
+    readonly options: ProcessOptions<Tx, unknown, unknown, Fields> & FieldsOption<"fields", unknown>,
   ) {
     this.#signals = new Map(Object.entries(options.signals ?? {}));
     if (core.processes.has(name)) throw new TypeError(`the name ${name} of a process is taken`);
@@ -103,6 +98,8 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
       if (!isDeclarable(one))
         throw new TypeError(`the name ${one} of a process or signal has more than letters, digits and ._-`);
     }
+    for (const [one, { undo, harmless }] of this.#signals)
+      if (undo && harmless) throw new TypeError(`the signal ${one} has an undo, so it cannot be harmless`);
     const { version = 0 } = options;
     if (!Number.isSafeInteger(version) || version < 0)
       throw new RangeError(`the version of the process ${name} must be an integer of at least 0`);
@@ -113,6 +110,11 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     const signal = this.#signals.get(name);
     if (!signal) throw new TypeError(`the process ${this.name} declares no signal ${name}`);
     return signal;
+  }
+
+  describeSignal(name: string): Fields {
+    const { undo, harmless } = this.findSignal(name);
+    return { name, hasUndo: undo !== undefined, harmless: harmless || undefined };
   }
 
   /** Writes a row if there is a transaction, and otherwise sends the request and returns its response. */
@@ -152,9 +154,9 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
         name,
         version: this.options.version,
         ...core.describeCallback(PROCESS_NAME, id),
-        input: copyValue(input, `the input of the process ${name}`),
+        input: copyValue(input, `the input of the process ${name}`, this.options.fields),
         hasUndo: this.options.undo !== undefined,
-        signals: [...this.#signals].map(([signal, { undo }]) => ({ name: signal, hasUndo: undo !== undefined })),
+        signals: [...this.#signals.keys()].map((signal) => this.describeSignal(signal)),
         businessKey: options.businessKey,
         owner: core.client.settings.application || undefined,
       };
@@ -169,9 +171,12 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     { tx, signalId }: { tx?: Tx | null; signalId?: string } = {},
   ): Promise<SignalFate | undefined> {
     const response = await this.#submit("signal", id, tx, () => {
-      const hasUndo = this.findSignal(name).undo !== undefined;
       checkText(signalId, "the id of a signal");
-      return { name, value: copyValue(value, `the value of the signal ${name}`), id: signalId, hasUndo };
+      return {
+        ...this.describeSignal(name),
+        value: copyValue(value, `the value of the signal ${name}`, this.findSignal(name).fields),
+        id: signalId,
+      };
     });
     return response?.fate as SignalFate | undefined;
   }
@@ -184,30 +189,11 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
 
   async readStatus(id: string, waitMs = 0): Promise<ProcessState<unknown>> {
     const path = `/process/${encodeURIComponent(id)}`;
-    const state = await this.core.client.request<ProcessState<unknown>>("GET", path, undefined, { waitMs });
+    const state = await this.core.client.request<ProcessState<unknown>>("GET", path, undefined, {
+      waitMs,
+      purpose: "transaction",
+    });
     if (state.name !== this.name) throw new TypeError(`${id} is a process ${state.name}, not ${this.name}`);
     return state;
   }
-}
-
-/** Serves the callback that lets a process go on. */
-export async function runProcess<Tx>(core: Core<Tx>, xid: string, incarnation: string, body: RunBody): Promise<void> {
-  const journal = new Journal(core.client, { xid, incarnation }, body.journal);
-  const declaration = core.processes.get(body.name);
-  await core.table.locate();
-  if (declaration && (await core.table.canKeepResults()))
-    return new Replay(core, declaration, journal, xid, body.version ?? 0, body.startedMs).execute(body.input ?? null);
-  const message = declaration ? NEEDS_COLUMN : `this service declares no process ${body.name}`;
-  await journal.advance({ stop: { message } });
-}
-
-/** Serves the callback that undoes a start or a signal. */
-export async function undoProcess<Tx>(core: Core<Tx>, key: RowKey, body: UndoBody): Promise<void> {
-  const { name, signal, input = null, value = null } = body;
-  const declaration = core.processes.get(name);
-  const undo = signal ? declaration?.findSignal(signal).undo : declaration?.options.undo;
-  if (!undo) throw new Error(`this service declares no undo for the ${signal ?? "start"} of the process ${name}`);
-  const compensate = (tx: Tx): Promise<unknown> => undo(tx, input, value);
-  const here = await core.prepareCallbacks();
-  await runCallback(core, { compensate, alwaysCompensate: true }, "cancel", key, { ...here, argument: input });
 }

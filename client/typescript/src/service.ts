@@ -9,13 +9,14 @@ import { readContext, runDetached } from "./context.js";
 import { Core, cores } from "./core.js";
 import type { Database } from "./database.js";
 import { createFetch, type JoinedFetch } from "./fetch.js";
+import type { FieldsOption } from "./fields.js";
 import type { StepHandlers } from "./guard.js";
 import { probeUrl, pruneRegularly } from "./maintenance.js";
 import { serveRequest } from "./middleware.js";
 import { Outbox, type SendOptions } from "./outbox.js";
 import { type Process, ProcessDeclaration, type ProcessOptions } from "./process.js";
 import { declareReceiver, type Receiver, type ReceiverOptions } from "./receiver.js";
-import { declareStep, type Step, type StepOptions } from "./step.js";
+import { declareStep, type Step, type StepFields, type StepOptions } from "./step.js";
 
 /** Runs the steps, the callers and the outbox of one database. */
 export class Service<Tx> {
@@ -47,18 +48,19 @@ export class Service<Tx> {
   /** Declares a saga or TCC step, and returns the function that calls it. Declare all before the service listens. */
   declareStep<A, R, KeepsResult extends boolean = false>(
     name: string,
-    options: StepOptions<Tx, A, R, KeepsResult>,
+    options: StepOptions<Tx, A, R, KeepsResult> & StepFields<A, R, KeepsResult>,
   ): Step<A, R> {
     return declareStep(this.#core, name, options);
   }
 
   /**
-   * Declares a function that may run for months, and whose calls are undone if it throws or is cancelled. Declare all
-   * before the service listens.
+   * Declares a function that may run for months. Its calls are undone if it is cancelled, or throws `Refused`,
+   * `CallFailed` or `WaitTimedOut`. Any other error stops it until its code is corrected. Declare all before the service
+   * listens. `fields` lists those of an input that has any; a stored field that is not listed stops the process.
    */
   declareProcess<Input, Result, Signals = Record<never, never>>(
     name: string,
-    options: ProcessOptions<Tx, Input, Result, Signals>,
+    options: ProcessOptions<Tx, Input, Result, Signals> & FieldsOption<"fields", Input>,
   ): Process<Tx, Input, Result, Signals> {
     const untyped = options as ProcessOptions<Tx, unknown, unknown, Fields>;
     return new ProcessDeclaration(this.#core, this.#outbox, name, untyped) as Process<Tx, Input, Result, Signals>;

@@ -1,7 +1,5 @@
 import { CALLER_NAME, type Core, isDeclarable, PROBE_NAME, PROCESS_NAME } from "./core.js";
 import type { Isolation } from "./database.js";
-import { EndedByWork } from "./errors.js";
-import { describeFailure } from "./failure.js";
 import { type AnyFields, type FieldsOption, readFields } from "./fields.js";
 import { describeFinish, Local, type RowKey, STATE } from "./local.js";
 import { runForOwner } from "./owner.js";
@@ -26,11 +24,10 @@ export type Callback<Tx, A, R, HasResult extends boolean = true> = (
  * `fields` lists the fields of an argument that has any, and `resultFields` those of a kept result. A callback fails on
  * a stored field that is not listed, so an old instance leaves the work of a new one alone.
  */
-export type StepOptions<Tx, A, R, KeepsResult extends boolean = false> = StepSettings<Tx, A, R, KeepsResult> &
-  FieldsOption<"fields", A> &
+export type StepFields<A, R, KeepsResult extends boolean> = FieldsOption<"fields", A> &
   FieldsOption<"resultFields", KeepsResult extends true ? R : undefined>;
 
-interface StepSettings<Tx, A, R, KeepsResult extends boolean> {
+export interface StepOptions<Tx, A, R, KeepsResult extends boolean = false> {
   /** The work. It may use only its transaction, which the library commits. Its argument and result must be JSON. */
   action: (tx: Tx, argument: A) => Promise<R>;
   /** Undoes the work if the global transaction rolls back. It is called until it succeeds, and takes effect once. */
@@ -52,10 +49,34 @@ interface StepSettings<Tx, A, R, KeepsResult extends boolean> {
 /** Calls a step within the transaction of its caller's `tx`, or of a request that has passed the middleware. */
 export type Step<A, R> = (argument: A, txOrRequest: object) => Promise<R>;
 
-export interface Declaration<Tx> extends StepSettings<Tx, unknown, unknown, true> {
-  names: string[];
+export interface Declaration<Tx> extends StepOptions<Tx, unknown, unknown, true> {
+  /** The present name comes first. */
+  names: [string, ...string[]];
   fields?: AnyFields | undefined;
   resultFields?: AnyFields | undefined;
+}
+
+/** By the functions that call them. */
+const declarations = new WeakMap<object, unknown>();
+
+export function findDeclaration<Tx>(core: Core<Tx>, step: object): Declaration<Tx> {
+  const declaration = declarations.get(step) as Declaration<Tx> | undefined;
+  if (!declaration || core.steps.get(declaration.names[0]) !== declaration)
+    throw new TypeError("step() needs a function that declareStep() of the same service has returned");
+  return declaration;
+}
+
+export function copyArgument<Tx>({ names, fields }: Declaration<Tx>, argument: unknown): unknown {
+  const what = `the argument of the step ${names[0]}`;
+  return readFields(copyJson(argument, what), fields, what);
+}
+
+/** Returns the fields of a registration that tell the cluster how to call the step's callbacks. */
+export function describeStep<Tx>(core: Core<Tx>, step: Declaration<Tx>, branch: string, payload: Payload): object {
+  const [name] = step.names;
+  const { url, signingKey } = core.describeCallback(name, branch);
+  const confirmUrl = step.confirm ? url : undefined;
+  return { step: name, cancelUrl: url, confirmUrl, signingKey, payload, keepResult: step.keepResult };
 }
 
 function isPlain(value: unknown): boolean {
@@ -86,9 +107,9 @@ export function copyResult<T>(result: T): T {
 export function declareStep<Tx, A, R, KeepsResult extends boolean>(
   core: Core<Tx>,
   name: string,
-  options: StepOptions<Tx, A, R, KeepsResult>,
+  options: StepOptions<Tx, A, R, KeepsResult> & StepFields<A, R, KeepsResult>,
 ): Step<A, R> {
-  const names = [name, ...(options.formerNames ?? [])];
+  const names: [string, ...string[]] = [name, ...(options.formerNames ?? [])];
   const declaration = { ...options, names } as Declaration<Tx>;
   for (const one of names) {
     if (!isDeclarable(one) || [CALLER_NAME, PROBE_NAME, PROCESS_NAME].includes(one) || core.steps.has(one)) {
@@ -96,16 +117,17 @@ export function declareStep<Tx, A, R, KeepsResult extends boolean>(
     }
     core.steps.set(one, declaration);
   }
-  return (argument, owner) =>
+  const step: Step<A, R> = (argument, owner) =>
     runForOwner(core.database, owner, `the step ${name}`, async (transaction) => {
       if (!transaction)
         throw new Error(`the step ${name} needs transaction() or a joined request, and cannot run within a step`);
       return transaction.run(() => {
-        const what = `the argument of the step ${name}`;
-        const copy = readFields(copyJson(argument, what), declaration.fields, what);
+        const copy = copyArgument(declaration, argument);
         return transaction.awaitStep(name, core.track(runStep(core, transaction, name, declaration, copy)));
       }) as Promise<R>;
     });
+  declarations.set(step, declaration);
+  return step;
 }
 
 async function runStep<Tx>(
@@ -118,13 +140,12 @@ async function runStep<Tx>(
   const { keepResult, timeoutMs, isolation } = options;
   const payload = { ...(await core.prepareCallbacks()), argument };
   const keepsInRow = keepResult && (await core.table.canKeepResults());
-  const key = await transaction.registerStep((branch) => {
-    const { url, signingKey } = core.describeCallback(name, branch);
-    const confirmUrl = options.confirm ? url : undefined;
-    return { step: name, cancelUrl: url, confirmUrl, signingKey, payload, keepResult, timeoutMs };
-  });
+  const key = await transaction.registerStep((branch) => ({
+    ...describeStep(core, options, branch, payload),
+    timeoutMs,
+  }));
   const work = async (local: Local<Tx>): Promise<unknown> => {
-    local.step = { key, role: "step" };
+    local.step = { key, role: "step", isInCall: transaction.isCall };
     if ((await local.put(key, -STATE.done)).state !== STATE.none)
       throw new Error(`the step ${name} was cancelled before it could run`);
     const result = await local.lend((tx) => options.action(tx, argument));
@@ -136,8 +157,7 @@ async function runStep<Tx>(
     return result;
   };
   return Local.run(core, work, isolation).catch((error: unknown) => {
-    transaction.failedStep ??= { branch: key.branch, message: describeFailure(error) };
-    transaction.isHeuristic ||= error instanceof EndedByWork;
+    transaction.noteFailedStep(key.branch, error);
     throw error;
   });
 }
@@ -148,7 +168,7 @@ export type CallbackBody = Payload | { payload: Payload; resultKind: string; res
 /** Returns whether the row now says that work was undone. */
 export async function runCallback<Tx>(
   core: Core<Tx>,
-  step: Omit<Declaration<Tx>, "action" | "names">,
+  step: Declaration<Tx>,
   op: string,
   key: RowKey,
   body: CallbackBody,

@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 
 import type { Cluster, Fields, RequestOptions } from "./client.js";
 import { clearTimeout, limitWait, performance, setTimeout } from "./clock.js";
-import { describe, hasCode } from "./errors.js";
-import { shortenFailure } from "./failure.js";
+import { describe, EndedByWork, hasCode, isRefusal } from "./errors.js";
+import { describeFailure, shortenFailure } from "./failure.js";
 import type { RowKey } from "./local.js";
 import { drawHex, drawId } from "./signature.js";
 
@@ -39,7 +39,9 @@ export class Transaction {
   /** Work that the cluster cannot undo may have committed. */
   isHeuristic = false;
   failure: { cause: unknown } | undefined;
-  failedStep: { branch: string; message: string } | undefined;
+  failedStep: { branch: string; message: string; isRefused: boolean } | undefined;
+  /** It is a call of a process, whose commit lets the messages of its steps leave. */
+  isCall = false;
   /** The requests of which another copy may have run a step, until they are claimed. */
   readonly unclaimed = new Set<string>();
   /** One of those has an unsafe method, so a caller claims them even if nothing has begun. */
@@ -86,6 +88,11 @@ export class Transaction {
 
   fail(cause: unknown): void {
     this.failure ??= { cause };
+  }
+
+  noteFailedStep(branch: string, error: unknown): void {
+    this.failedStep ??= { branch, message: describeFailure(error), isRefused: isRefusal(error) };
+    this.isHeuristic ||= error instanceof EndedByWork;
   }
 
   /** Records that the cluster knows the transaction. */
@@ -186,11 +193,12 @@ export class Transaction {
     if (fields && !this.#isQueryStored) Object.assign(body, this.announcement?.fields);
     if (!this.#hasRegistered || branch === this.requestId) body.claims = this.claims;
     this.mayHaveBegun = true;
-    type Owner = { xid: string; incarnation?: string; callerBranch?: string };
+    type Owner = { xid: string; incarnation?: string; callerBranch?: string; inCall?: boolean };
     const registration = this.request<Owner>("POST", "/transaction/step", body);
     this.#registrations.add(registration);
     const owner = await registration.finally(() => this.#registrations.delete(registration));
     this.#hasRegistered = true;
+    this.isCall ||= owner.inCall === true;
     if (owner.xid === this.xid) this.noteBegin(owner.incarnation); // within XA it may be an outer transaction
     if (fields) this.#isQueryStored = this.noteWork(owner.callerBranch);
     return { xid: owner.xid, branch };

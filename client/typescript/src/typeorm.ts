@@ -25,7 +25,7 @@ const DIALECTS: Record<string, Dialect> = { postgres: "postgresql", mariadb: "my
 
 /** An initialized `DataSource`. */
 export interface DataSource<Manager> {
-  options: { type: string };
+  options: { type: string; poolSize?: number; extra?: { max?: number; connectionLimit?: number } };
   manager: Manager;
   createQueryRunner(): unknown;
 }
@@ -133,8 +133,10 @@ export function adaptTypeorm<Manager>(callers: DataSource<Manager>, steps: DataS
   checkPools(callers, steps);
   const dialect = DIALECTS[callers.options.type];
   if (!dialect) throw new TypeError(`the type ${callers.options.type} is not postgres, mariadb or mysql`);
+  const { poolSize, extra } = callers.options;
   return {
     dialect,
+    poolSize: extra?.max ?? extra?.connectionLimit ?? poolSize,
     begin: (pool, isolation) => beginTransaction(dialect, pool === "steps" ? steps : callers, isolation),
     async readLogin(): Promise<Login> {
       const runner = steps.createQueryRunner() as Runner;

@@ -54,7 +54,12 @@ function applyVote(transaction: Transaction, id: string, method: string, status:
   transaction.isHeuristic ||= isHeuristic;
   const failed = new URLSearchParams(vote["failed-step"]);
   const branch = failed.get("branch");
-  if (isValid && branch) transaction.failedStep ??= { branch, message: failed.get("message") ?? "" };
+  if (isValid && branch)
+    transaction.failedStep ??= {
+      branch,
+      message: failed.get("message") ?? "",
+      isRefused: failed.get("refused") === "true",
+    };
   const problem = isValid ? "without a vote" : "with contradictory headers";
   transaction.fail(new Error(`the request ${id} has got the status ${status} ${problem}. ${vote.refusal}`));
 }
@@ -72,8 +77,11 @@ function decideVote(transaction: Transaction, status: number): [number, Partial<
   const mayHaveBegun = transaction.mayHaveBegun || failure !== undefined;
   const vote: Partial<Vote> = { begun: (mayHaveBegun && incarnation) || String(mayHaveBegun) };
   if (announcement && transaction.isConfirmed) vote.announced = announcement.fields.callerBranch;
-  if (failedStep)
-    vote["failed-step"] = String(new URLSearchParams({ ...failedStep, message: shortenFailure(failedStep.message) }));
+  if (failedStep) {
+    const form = new URLSearchParams({ branch: failedStep.branch, message: shortenFailure(failedStep.message) });
+    if (failedStep.isRefused) form.set("refused", "true");
+    vote["failed-step"] = String(form);
+  }
   if (transaction.isHeuristic) {
     vote.vote = `${requestId}=heuristic`;
   } else if (isSuccess(status) && !failure) {

@@ -72,7 +72,7 @@ const ADAPTERS = {
     });
     const run = async (tx, text) => sql.raw(text).execute(tx);
     return {
-      database: adaptKysely(server.dialect, ...dbs),
+      database: adaptKysely(server.dialect, ...dbs, 4),
       record: async (tx, id, event) => tx.insertInto("journal").values({ id, event }).execute(),
       run,
       nest: (tx, work) => tx.withoutPlugins().transaction().execute(work),
@@ -87,7 +87,7 @@ const ADAPTERS = {
     const open = () => (isPostgresql ? new PrismaPg({ ...login, max: 4 }) : new PrismaMariaDb({ ...login, connectionLimit: 4 }));
     const clients = [0, 1].map(() => new PrismaClient({ adapter: open() }));
     return {
-      database: adaptPrisma(dialect, ...clients),
+      database: adaptPrisma(dialect, ...clients, 4),
       record: async (tx, id, event) => tx.journal.createMany({ data: [{ id, event }] }),
       run: async (tx, sql) => tx.$executeRawUnsafe(sql),
       nest: (tx, work) => tx.$transaction(work),

@@ -34,6 +34,8 @@ const MISTAKES = {
   "an unknown signal": [(run) => run.wait("unheard"), /declares no signal unheard/],
   "an invalid date": [(run) => run.sleepUntil(new Date("never")), /sleepUntil\(\) needs a finite number/],
   "a result that is not JSON": [async () => new Date(), /the result of the process must be plain JSON/],
+  "a typing error": [(run) => run.slepp(1), /has raised TypeError: run.slepp is not a function/],
+  "a function that is no step": [(run, work) => run.step("a", work, null), /step\(\) needs a function that declareStep/],
   "a wait within a transaction": [(run) => service.transaction(() => run.wait("paid")), /cannot be within a call or another/],
 };
 
@@ -110,6 +112,32 @@ test("a function catches refusals, failures and timeouts, and reads its clock", 
   });
   await node.skip(4 * DAY, FAILURES);
   assert.deepEqual((await trip.readStatus(xid)).result, [true, "the hotel says no: no seat is left", false, "car", 3]);
+});
+
+test("a stored field of a result or a signal that the code lacks stops the process", async () => {
+  const fields = { cents: true, coupon: true };
+  const refunds = [];
+  const paid = { fields, undo: async (_tx, _input, payment) => refunds.push(payment) };
+  const order = service.declareProcess("order", {
+    signals: { paid, shipped: { harmless: true } },
+    async run(run, waitsFirst) {
+      const price = await (waitsFirst ? run.wait("paid") : run.call("price", async () => ({ cents: 1, coupon: 2 }), { fields }));
+      await run.wait("shipped");
+      throw new Refused(JSON.stringify(price));
+    },
+  });
+  await Promise.all([order.start("by-call", false), order.start("by-signal", true)]);
+  await order.signal("by-signal", "paid", { cents: 1, coupon: 2 });
+  await node.awaitIdle(60_000);
+  delete fields.coupon;
+  for (const id of ["by-call", "by-signal"]) await order.signal(id, "shipped", null);
+  await node.awaitIdle(60_000, FAILURES);
+  for (const id of ["by-call", "by-signal"]) assert.match((await order.readStatus(id)).error, /has the field coupon/);
+  fields.coupon = "removed";
+  await node.skip(60_000);
+  for (const id of ["by-call", "by-signal"]) assert.match((await order.readStatus(id)).reason, /\{"cents":1\}/);
+  assert.deepEqual(refunds, [{ cents: 1 }]);
+  assert.throws(() => service.declareProcess("both", { signals: { paid: { ...paid, harmless: true } } }), /cannot be harmless/);
 });
 
 test("a start follows the application's own transaction", async () => {

@@ -1,6 +1,6 @@
 // The service of the conformance suite; ../README.md specifies it. By default it uses Express and pg for PostgreSQL, and
 // Fastify and mysql2 for MariaDB.
-import { CallFailed, getXid, Refused, RolledBack, Service, WaitTimedOut } from "assent";
+import { CallFailed, getStepId, getXid, Refused, RolledBack, Service, WaitTimedOut } from "assent";
 
 import { ADAPTER_NAMES, openAdapter } from "./adapters.js";
 import { ROUTERS } from "./routers.js";
@@ -25,14 +25,23 @@ async function record(tx, { id, send, hook, unkeyed }, event, revocation = false
   if (hook) await request(hook, {}, tx);
 }
 
-const makeAction = (event, makeResult) => async (tx, action) => {
+async function ask(url, tx) {
+  const response = await fetch(`${url}?stepId=${getStepId(tx)}`);
+  await response.text();
+  if (response.status !== 200) throw new (response.status === 409 ? Refused : Error)(`${url} has responded with ${response.status}`);
+}
+
+const makeAction = (event, makeResult, Failure = Error) => async (tx, action) => {
   await record(tx, action, event);
-  if (action.fail) throw new Refused("the step was told to fail");
+  if (action.ask) await ask(action.ask, tx);
+  if (action.refuse) throw new Refused("the step was told to refuse");
+  if (action.fail) throw new Failure("the step was told to fail");
   return makeResult?.(action);
 };
-const makeCallback = (makeEvent) => (tx, call) => {
-  const { send, undoSend = send, revocation } = call.argument;
-  return record(tx, { ...call.argument, send: undoSend }, makeEvent(call), revocation);
+const makeCallback = (makeEvent) => async (tx, call) => {
+  const [{ send, undoSend = send, revocation, askUndo }, event] = [call.argument, makeEvent(call)];
+  await record(tx, { ...call.argument, send: undoSend }, event, revocation);
+  if (askUndo && event !== "confirm") await ask(askUndo, tx);
 };
 
 const book = service.declareStep("book", {
@@ -71,24 +80,27 @@ async function call({ url, actions, key, hook, outside, await: isAwaited = true 
 }
 
 const OPERATIONS = {
-  call(run, { name: written, actions = [], retryMs, timeoutMs }, id) {
+  call(run, { name: written, actions = [], retryMs, timeoutMs, result, resultBytes }, id) {
     const name = CHANGED_CODE === "1" && written === "first" ? "second" : written;
     const work = async (tx) => {
       await record(tx, { id }, `call:${name}`);
       await runActions(actions, tx);
-      return `done:${name}`;
+      return resultBytes ? "x".repeat(resultBytes) : (result ?? `done:${name}`);
     };
     return run.call(name, work, { retryMs, timeoutMs });
   },
+  step: async (run, { name, action, retryMs, timeoutMs }) => (await run.step(name, ACTIONS[action.do], action, { retryMs, timeoutMs })) ?? "stepped",
   wait: (run, { name, timeoutMs }) => run.wait(name, { timeoutMs }),
   sleep: (run, { ms, untilMs }) => (untilMs === undefined ? run.sleep(ms) : run.sleepUntil(untilMs)).then(() => "slept"),
   throw: () => Promise.reject(new Error("the process was told to throw")),
+  refuse: () => Promise.reject(new Refused("the process was told to refuse")),
 };
 
 const script = service.declareProcess("script", {
   version: 1,
-  signals: { paid: { undo: (tx, { id }, value) => record(tx, { id }, `refund:${value}`) }, approval: {} },
-  undo: (tx, { id }) => record(tx, { id }, "unstart"),
+  fields: { id: true, script: true, undoActions: true, retired: "removed" },
+  signals: { paid: { undo: (tx, { id }, value) => record(tx, { id }, `refund:${value}`) }, approval: {}, nudge: { harmless: true } },
+  undo: (tx, { id, undoActions = [] }) => record(tx, { id }, "unstart").then(() => runActions(undoActions, tx)),
   async run(run, input) {
     const texts = [];
     for (const operation of input.script) {
@@ -163,7 +175,7 @@ function consume({ id, headers, actions = [], keepSeconds }) {
 }
 
 function handle({ headers, body }) {
-  return service.handleStep(headers, body, { action: makeAction("action", () => "done"), compensate: makeCallback(() => "compensation") });
+  return service.handleStep(headers, body, { action: makeAction("action", () => "done", Refused), compensate: makeCallback(() => "compensation") });
 }
 
 async function steerProcess(body) {

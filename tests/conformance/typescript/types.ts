@@ -34,6 +34,7 @@ service.declareStep("pay", {
 });
 
 const trip = service.declareProcess("trip", {
+  fields: { seat: true },
   signals: { paid: { undo: (tx, { seat }: { seat: number }, cents: number) => tx.run(seat + cents) }, approval: {} as Signal<boolean> },
   undo: (tx, { seat }) => tx.run(seat),
   async run(run, input: { seat: number }) {
@@ -42,9 +43,26 @@ const trip = service.declareProcess("trip", {
     await run.wait("unheard");
     // @ts-expect-error: the journal makes null of undefined
     const lost: string | undefined = await run.call("find", async () => ["a"].at(cents));
+    const { total } = await run.call("price", async () => ({ total: cents }), { fields: { total: true } });
+    // @ts-expect-error: a result with fields needs their list
+    await run.call("price", async () => ({ total }));
+    const receipt: string = await run.step("reserve", reserve, total, { retryMs: 1000 });
+    // @ts-expect-error: the argument is a number
+    await run.step("reserve", reserve, receipt);
     return (await run.wait("approval")) ? run.call("book", (tx) => tx.run(input.seat)) : (lost ?? "");
   },
 });
+service.declareProcess("paid", {
+  signals: { paid: { undo: (tx, _input: null, payment: { cents: number }) => tx.run(payment.cents), fields: { cents: true } } },
+  run: async (run, _input: null) => (await run.wait("paid")).cents,
+});
+service.declareProcess("paid", {
+  // @ts-expect-error: a signal with fields needs their list
+  signals: { paid: { undo: (tx, _input: null, payment: { cents: number }) => tx.run(payment.cents) } },
+  run: async (_, input: null) => input,
+});
+// @ts-expect-error: and so does an input
+service.declareProcess("plain", { run: async (_, input: { seat: number }) => input.seat });
 export const ticket: string | undefined = (await trip.readStatus("trip-1")).result;
 await trip.signal("trip-1", "paid", 250);
 // @ts-expect-error: the value is a number

@@ -21,10 +21,11 @@ const reserve = shop.declareStep("reserve", {
 });
 
 export const purchase = shop.declareProcess("purchase", {
+  fields: { id: true, books: true },
   signals: { paid: {} as Signal<string> },
   undo: (tx, order: Order) => tx.query("delete from orders where id = $1", [order.id]),
   async run(run, order: Order) {
-    await run.call("reserve", (tx) => reserve(order.books, tx));
+    await run.step("reserve", reserve, order.books);
     return await run.wait("paid", { timeoutMs: 3 * DAY });
   },
 });
