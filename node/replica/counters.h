@@ -7,7 +7,7 @@
 #include "raftlog/raftlog.h"
 
 #define METRICS_CODES      23 /* HTTP status codes told apart */
-#define METRICS_ROUTES_MAX 192
+#define METRICS_ROUTES_MAX 224
 
 struct metrics {
     uint64_t http[METRICS_ROUTES_MAX][METRICS_CODES]; /* requests by route (the last: none) and code */

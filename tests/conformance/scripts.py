@@ -106,7 +106,7 @@ def check_process(shop, id, status, result=None, events=None):
 
 
 def act_on_process(shop, id, action):
-    shop.world.call("POST", f"/transaction/{id}/act", {"act": action, **WHO})
+    shop.world.call("POST", f"/transaction/{id}/{action}", WHO)
 
 
 def take_exit(shop, id, exit, position):

@@ -336,6 +336,34 @@ static void open_processes_move(void **state)
     assert_int_equal(count_due_calls(&a, 0), 3);
 }
 
+static int begin_step_call(struct sm_harness *h)
+{
+    char start_id[40];
+    OK(ask(h, QUERY_PROCESS, "{'xid':'p'}"));
+    snprintf(start_id, sizeof start_id, "%s", sm_text(h, "startId"));
+    return run(h, COMMAND_PROCESS_ADVANCE,
+               "{'xid':'p','position':0,'step':{'name':'f','branch':'step-%s-0-0','step':'s',"
+               "'cancelUrl':'http://x/u','timeoutMs':10," PROCESS_KEY "}}",
+               start_id);
+}
+
+static void a_call_of_one_step_moves_between_its_attempts(void **state)
+{
+    (void)state;
+    char xid[64];
+    OK(run(&a, COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'http://x/p'," PROCESS_KEY "}"));
+    OK(begin_step_call(&a));
+    snprintf(xid, sizeof xid, "%s", sm_text(&a, "callXid"));
+    (void)count_due_calls(&a, 10);
+    begin_move(&a, "");
+    finish_move(&a, "");
+    assert_int_equal(count_due_calls(&b, 0), 1);
+    OK(begin_step_call(&b));
+    assert_string_equal(sm_text(&b, "callXid"), xid);
+    assert_int_equal(sm_uint(&b, "attempt"), 2);
+    assert_int_equal(count_due_calls(&a, DAY_MS), 0);
+}
+
 static void processes_go_on_after_an_abandoned_move(void **state)
 {
     (void)state;
@@ -917,6 +945,7 @@ int main(void)
         TEST(a_step_keeps_its_history),
         TEST(only_one_cluster_serves),
         TEST(open_processes_move),
+        TEST(a_call_of_one_step_moves_between_its_attempts),
         TEST(processes_go_on_after_an_abandoned_move),
         TEST(an_abandoned_move_never_opens),
         TEST(a_namespace_in_use_is_not_overwritten),

@@ -978,6 +978,8 @@ export const en = {
     "cause.UNCOMPENSATED": "The step {branch} was acknowledged as done, and nothing compensates it",
     "cause.PROCESS_FAILED": "The process has failed",
     "cause.PROCESS_ROLLED_BACK": "Its process has rolled back",
+    "cause.ATTEMPT_FLAGGED": "An attempt of its call may have left work behind",
+    "cause.CALL_REPLACED": "Changed code has replaced the call",
     "cause.PROCESS_IDLE": "The process has not moved in its last run",
     "cause.SIGNAL_UNUSED": "The process has neither used nor undone a signal",
     "cause.CANCELLED_LATE": "The application has cancelled the process too late for a rollback",
@@ -1054,11 +1056,13 @@ export const en = {
     "process.signal.UNDOING": "Being undone",
     "process.signal.UNDONE": "Undone",
     "process.signal.FLAGGED": "Neither used nor undone",
+    "process.signal.DISCARDED": "Not used, and harmless",
     "process.send": "Send a signal",
     "process.send.what": "The process takes it like a signal of the application. It cannot be withdrawn.",
     "process.send.hint": "JSON; empty means null.",
     "process.fate.STORED": "The process has the signal.",
     "process.fate.UNDONE": "The process was decided already, so the signal is undone.",
+    "process.fate.DISCARDED": "The process was decided already, and the signal is harmless.",
     "process.fate.FLAGGED":
         "The process was decided already, and nothing undoes the signal. Review its outcome.",
 };

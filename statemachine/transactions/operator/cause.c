@@ -51,6 +51,8 @@ static const struct {
     {"PARENT_COMMITTED", "the transaction around it committed without its vote"},
     {"CHILD_ROLLED_BACK", "the nested transaction %x ran steps and rolled back"},
     {"PROCESS_ROLLED_BACK", "its process rolled back"},
+    {"ATTEMPT_FLAGGED", "an attempt of its call has a heuristic or unverified outcome"},
+    {"CALL_REPLACED", "changed code has replaced the call"},
     {"AWAITED_LOST", "waitFor: that transaction is unknown or was stopped"},
     {"AWAITED_ROLLED_BACK", "waitFor: that transaction has rolled back"},
     /* errors of calls */

@@ -1,10 +1,13 @@
 /* Reads and writes the rows of a process. */
 #include "statemachine/transactions/process/rows.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/process/move.h"
+#include "statemachine/transactions/whole.h"
 
 enum { FORMAT = 1 };
 /* What a row has beside its one large value. */
@@ -222,10 +225,16 @@ void process_put_start(const struct process *p, const struct process_start *star
     finish_row(p, PROCESS_ROW_START, 0, &w);
 }
 
+/* A restored cluster that reads the row of a lost start again gives the process another incarnation. */
 struct process_start_id process_make_start_id(const struct process *p)
 {
     struct process_start_id id;
-    (void)incarnation_write(id.text, p->txn.incarnation);
+    const struct assent_bytes row = txn_callback_load(p->store, p->xid).row_id;
+    if (row.size == 0)
+        (void)incarnation_write(id.text, p->txn.incarnation);
+    else
+        (void)snprintf(id.text, sizeof id.text, "%016" PRIx64 "%016" PRIx64,
+                       store_hash(p->xid, store_hash(row, 0)), store_hash(row, store_hash(p->xid, 1)));
     return id;
 }
 

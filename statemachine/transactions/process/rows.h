@@ -137,7 +137,7 @@ struct assent_bytes process_make_key(struct store_key *k, const struct process *
 
 /* Identifies its start among all clusters and namespaces, and stays after a restore or a move. */
 struct process_start_id {
-    char text[INCARNATION_DIGITS + 1];
+    char text[33];
 };
 struct process_start_id process_make_start_id(const struct process *p);
 

@@ -4,6 +4,7 @@
 
 The same requests go to a node without a key file and to one with it: every kind of transaction that carries payloads,
 headers or data, repeated ones, and such that are refused.  Answers and calls to participants must be equal."""
+import json
 import os
 import re
 import sys
@@ -15,6 +16,8 @@ from participant import Participant  # noqa: E402
 
 SECRET = "4711-secret"
 PAYLOAD = {"card": SECRET, "n": [1, 2.50, None, "é\u0001"], "big": 12345678901234567890}
+# A process takes any JSON as a value.
+OPAQUE = ["assent-sealed:1:", "\ud800", json.loads("[" * 40 + "]" * 40)]
 HEADERS = {"X-Key": SECRET + " key"}
 WAIT = "?waitMs=9000"
 CALLS: list[tuple[str | None, ...]] = []
@@ -64,6 +67,8 @@ def requests(url):
         ("POST", "/process/advance", {"xid": "p", "position": 0, "wait": {"name": "paid"}}),
         ("POST", "/process/advance", {"xid": "p", "position": 1, "end": {"failure": "no room"}}),
         ("GET", "/process/p" + WAIT, None),
+        ("POST", "/process/signal", {"xid": "p", "name": "seen", "value": OPAQUE, "hasUndo": False, "harmless": True}),
+        ("GET", "/process/p", None),
         ("PUT", "/business/pay", kind), ("PUT", "/business/pay", kind), ("GET", "/business/pay", None),
         ("POST", "/transaction/saga" + WAIT, buy), ("POST", "/transaction/saga", buy), ("GET", "/transaction/b", None),
         ("POST", "/transaction/begin", {"xid": "h", "headers": {"X-Key": "a\nb"}}),
@@ -73,7 +78,7 @@ def requests(url):
 def ask(node, method, path, body):
     status, text = node.request(method, path, body)
     # times, and the tokens and incarnations that follow them
-    return status, re.sub(r'("(?:\w*Us|\w*Ms|timestamp|token|incarnation|eventId|digest)":)("[^"]*"|\d+)', r"\1#", text)
+    return status, re.sub(r'("(?:\w*Us|\w*Ms|timestamp|token|incarnation|startId|eventId|digest)":)("[^"]*"|\d+)', r"\1#", text)
 
 
 def run(build, url, flags):
@@ -100,6 +105,8 @@ def main():
         assert one == other, f"\n{one}\n{other}"
     assert calls and calls == sealed_calls, f"\n{calls}\n{sealed_calls}"
     assert sealed_answers[0][2] == 200 and SECRET in sealed_answers[7][3], sealed_answers[7]
+    assert [json.loads(text.replace(":#", ":0"))["data"]["signals"][-1]["value"]
+            for _, path, _, text in sealed_answers if path == "/process/p"] == [OPAQUE]
     assert found, "the search finds nothing where something is"
     assert not sealed_found, sealed_found
     print(f"{len(answers)} answers and {len(calls)} calls are equal")

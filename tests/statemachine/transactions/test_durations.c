@@ -46,7 +46,7 @@ struct effect {
     int64_t timer_us, work_us; /* the first that are due */
 };
 
-static void write_args(const struct duration *d, uint64_t value, char *out, size_t size)
+static void write_args(const struct duration *d, uint64_t value, const char *start_id, char *out, size_t size)
 {
     char pair[64];
     const bool has_branches = d->list != NULL && strcmp(d->list, "branches") == 0;
@@ -63,7 +63,11 @@ static void write_args(const struct duration *d, uint64_t value, char *out, size
     if (has_branches || has_steps)
         fprintf(text, ",%s%s%s}]", has_steps ? "'steps':[{'actionUrl':'http://p'" : "'branches':[{" BRANCH,
                 d->list != NULL ? "," : "", d->list != NULL ? pair : "");
-    if (d->type == COMMAND_PROCESS_ADVANCE)
+    if (d->type == COMMAND_PROCESS_ADVANCE && strcmp(d->list, "step") == 0)
+        fprintf(text,
+                ",'step':{'name':'f','branch':'step-%s-0-0','step':'s','cancelUrl':'http://p'," KEY ",%s}",
+                start_id, pair);
+    else if (d->type == COMMAND_PROCESS_ADVANCE)
         fprintf(text, ",'%s':{%s%s}", d->list, strcmp(d->list, "call") == 0 ? CALL "," : "", pair);
     if (d->list == NULL)
         fprintf(text, "%s%s", d->type == COMMAND_SESSION_OPEN ? "" : ",", pair);
@@ -86,9 +90,11 @@ static bool apply_duration(const struct duration *d, uint64_t value, struct effe
     ok(h, COMMAND_TXN_BEGIN, "{'xid':'t','timeoutMs':0}");
     ok(h, COMMAND_TXN_BEGIN, "{'xid':'holder','timeoutMs':0}");
     ok(h, COMMAND_FREEZE, "{'xid':'holder','resource':'held'}");
-    if (d->type == COMMAND_PROCESS_ADVANCE)
+    if (d->type == COMMAND_PROCESS_ADVANCE) {
         ok(h, COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'http://p'," KEY "}");
-    write_args(d, value, args, sizeof args);
+        assert_int_equal(sm_ask(h, QUERY_PROCESS, "{'xid':'p'}"), ASSENT_OK);
+    }
+    write_args(d, value, sm_text(h, "startId"), args, sizeof args);
     if (d->type == COMMAND_MOVE_STEP) {
         ok(h, d->type, "{'step':'leave','cluster':'000000000000000b','endpoints':'http://b:1'}");
         sprintf(strrchr(args, '}'), ",'id':%llu}", (unsigned long long)sm_uint(h, "id"));

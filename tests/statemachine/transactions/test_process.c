@@ -549,6 +549,23 @@ static void one_step_is_cancelled_before_anything_takes_its_place(void **state)
     stands(h, "p", "ROLLED_BACK");
 }
 
+static void the_row_of_a_lost_start_gives_its_steps_the_same_ids(void **state)
+{
+    static const char row[] = ",'ofRow':'db','rowCreatedUs':1";
+    char ids[3][40];
+    for (int i = 0; i < 3; i++) {
+        (void)sm_harness_teardown(state);
+        (void)sm_harness_setup(state);
+        h = *state;
+        begin_incarnation((unsigned)i + 1);
+        OK(start(i < 2 ? "p" : "q", "trip", row));
+        OK(sm_ask(h, QUERY_PROCESS, i < 2 ? "{'xid':'p'}" : "{'xid':'q'}"));
+        (void)snprintf(ids[i], sizeof ids[i], "%s", sm_text(h, "startId"));
+    }
+    assert_string_equal(ids[0], ids[1]);
+    assert_string_not_equal(ids[0], ids[2]);
+}
+
 /* ---- exits ---- */
 
 static void an_operator_fails_the_open_call(void **state)
@@ -984,6 +1001,7 @@ int main(void)
         TEST(the_attempts_of_one_step_share_its_registration),
         TEST(one_step_with_other_work_gets_a_new_id),
         TEST(one_step_is_cancelled_before_anything_takes_its_place),
+        TEST(the_row_of_a_lost_start_gives_its_steps_the_same_ids),
         TEST(an_operator_fails_the_open_call),
         TEST(an_operator_discards_a_signal_and_fences_the_runs_that_have_it),
         TEST(an_operator_finishes_it_without_any_undo),
