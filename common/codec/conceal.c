@@ -134,9 +134,16 @@ struct assent_bytes conceal_error(struct assent_bytes error)
 /* Is it one of the reasons that end with ": " and an error? */
 static bool quotes_error(struct assent_bytes reason)
 {
-    static const char *const prefixes[] = {"step ",      "try ",       "confirm of ",
-                                           "cancel of ", "action of ", "compensate of ",
-                                           "query",      "url:",       "the process has failed",
+    static const char *const prefixes[] = {"step ",
+                                           "try ",
+                                           "confirm of ",
+                                           "cancel of ",
+                                           "action of ",
+                                           "compensate of ",
+                                           "query",
+                                           "url:",
+                                           "the process has failed",
+                                           "the process was cancelled",
                                            NULL};
     return has_any_prefix(reason, prefixes);
 }
@@ -148,8 +155,9 @@ struct assent_bytes conceal_reason(struct assent_bytes reason)
     if (colon == NULL)
         return conceal_response(reason);
     const size_t size = (size_t)(colon - reason.base);
-    const bool is_own =
-        !bytes_have_prefix(reason, bytes_of("url:")) && is_own_error(skip_bytes(reason, size + 2));
+    const bool is_own = !bytes_have_prefix(reason, bytes_of("url:")) &&
+                        !bytes_have_prefix(reason, bytes_of("the process ")) &&
+                        is_own_error(skip_bytes(reason, size + 2));
     return conceal_response(is_own ? reason : (struct assent_bytes){reason.base, size});
 }
 
@@ -163,6 +171,8 @@ bool conceal_has_status(struct assent_bytes text)
 
 bool conceal_may_have_changed(struct assent_bytes text)
 {
+    if (text.size > 0 && bytes_equal(text, conceal_message(text)))
+        return true;
     if (conceal_has_status(text) || (quotes_error(text) && !bytes_contain(text, ": ")))
         return true;
     return bytes_contain(text, "://") && bytes_contain(text, "?") && bytes_contain(text, "*");
@@ -232,7 +242,7 @@ static bool is_text(const struct codec_node *map, const char *key, const char *t
     return bytes_equal(codec_as_bytes(codec_get(map, key)), bytes_of(text));
 }
 
-/* The rule for the text under `key`.  `parent` is the key of the map itself.  The last error of an outbox
+/* The rule for the text under `key`.  `parent` is the key of the map, or of its list.  The last error of an outbox
  * table or of the archive is no application's. */
 static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_node *map,
                               struct assent_bytes key)
@@ -241,7 +251,11 @@ static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_nod
         return conceal_message;
     if (bytes_equal(key, bytes_of("error")) && codec_get(map, "journal") != NULL)
         return conceal_error;
-    if (bytes_equal(key, bytes_of("reason")) && codec_as_bool(codec_get(map, "failed")))
+    if (bytes_equal(key, bytes_of("reason")) &&
+        (codec_get(map, "journal") != NULL || is_text(map, "act", "cancel") ||
+         is_text(map, "event", "cancel")))
+        return conceal_message;
+    if (bytes_equal(key, bytes_of("id")) && bytes_equal(parent, bytes_of("signals")))
         return conceal_message;
     if (bytes_equal(key, bytes_of("reason")))
         return conceal_reason;
@@ -253,7 +267,7 @@ static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_nod
     /* a reason or an error that statemachine/transactions/operator/cause.c has taken apart */
     if (is_text(map, "code", "OTHER"))
         return bytes_equal(parent, bytes_of("cause")) ? conceal_reason : conceal_error;
-    if (is_text(map, "code", "PROCESS_FAILED"))
+    if (is_text(map, "code", "PROCESS_FAILED") || is_text(map, "code", "PROCESS_CANCELLED"))
         return conceal_message;
     const bool is_error = is_text(map, "code", "STEP_FAILED") || is_text(map, "code", "RETRIES_EXHAUSTED") ||
                           is_text(map, "code", "SENDER_ROLLED_BACK");
@@ -271,7 +285,7 @@ static void conceal_members(struct codec_arena *arena, struct assent_bytes paren
         if (holds_data(key) || (bytes_equal(key, bytes_of("failure")) && codec_kind(member) == CODEC_TEXT))
             replace_data(arena, member);
         else if (codec_kind(member) != CODEC_TEXT)
-            conceal_members(arena, key, member);
+            conceal_members(arena, codec_kind(tree) == CODEC_MAP ? key : parent, member);
         else if (!bytes_equal(key, bytes_of("next")) && !bytes_equal(key, bytes_of("xid")))
             conceal_text(arena, member, choose_rule(parent, tree, key));
     }

@@ -6,6 +6,7 @@
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/unverified.h"
 
 void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
@@ -204,6 +205,7 @@ int doubt_settle(struct apply *a, struct assent_bytes xid, struct txn *t, enum d
         t->asked = true;
         txn_back(a, xid, t, reason);
     } else if (decision == DOUBT_CONTINUE && t->status == TXN_SUSPENDED) {
+        unverified_note_continuation(a, xid, t);
         txn_unsuspend(a, xid, t);
     } else {
         txn_save(a, xid, t);

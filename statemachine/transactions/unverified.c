@@ -109,6 +109,12 @@ void unverified_note_acknowledgement(struct apply *a, struct assent_bytes xid, c
         raise_pending(a, xid, TXN_OUTCOME_UNVERIFIED, bytes_of(""));
 }
 
+void unverified_note_continuation(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    if (a->level >= LEVEL_SETTLED_PROCESSES && txn_get_traits(t)->has_calls && predates_restore(a, t))
+        raise_pending(a, xid, TXN_OUTCOME_UNVERIFIED, bytes_of(""));
+}
+
 /* ---- the archive ---- */
 
 /* A message with an ordering key is delivered again, perhaps behind later ones, whatever the archive has. */

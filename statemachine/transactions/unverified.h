@@ -27,6 +27,9 @@ bool unverified_flag_end(struct apply *a, struct assent_bytes xid, struct txn *t
  * one, and then the archive's end proves nothing. */
 void unverified_note_acknowledgement(struct apply *a, struct assent_bytes xid, const struct txn *t,
                                      bool reports_work);
+/* An operator lets a transaction in doubt continue.  A process then makes new calls, so it may repeat the
+ * lost cluster's work and still end as the archive says. */
+void unverified_note_continuation(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* All transactions have been wiped. */
 void unverified_remove_all(struct store_txn *store);
 

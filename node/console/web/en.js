@@ -976,6 +976,7 @@ export const en = {
     "cause.NOT_UNDOABLE": "It has written to a table without transactions, which no rollback undoes",
     "cause.TRY_INTERRUPTED": "An interrupted try may have left a write in a table without transactions",
     "cause.UNCOMPENSATED": "The step {branch} was acknowledged as done, and nothing compensates it",
+    "cause.PROCESS_CANCELLED": "The process was cancelled",
     "cause.PROCESS_FAILED": "The process has failed",
     "cause.PROCESS_ROLLED_BACK": "Its process has rolled back",
     "cause.ATTEMPT_FLAGGED": "An attempt of its call may have left work behind",

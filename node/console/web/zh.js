@@ -950,6 +950,7 @@ export const zh = {
     "cause.NOT_UNDOABLE": "它写入了不支持事务的表，回滚无法撤销",
     "cause.TRY_INTERRUPTED": "被中断的 try 可能在不支持事务的表中留下了写入",
     "cause.UNCOMPENSATED": "步骤 {branch} 已被确认完成，但没有对应的补偿",
+    "cause.PROCESS_CANCELLED": "流程已取消",
     "cause.PROCESS_FAILED": "流程失败",
     "cause.PROCESS_ROLLED_BACK": "所属流程已回滚",
     "cause.ATTEMPT_FLAGGED": "其调用的某次尝试可能留下了未撤销的工作",

@@ -88,11 +88,12 @@ static void want_unknown(struct archive_check *check)
                                         make_text(bytes_of(incarnation_write(incarnation, id.incarnation)))));
 }
 
-/* A workflow is left out: only its application can end it. */
+/* A workflow other than a process is left out: only its application can end it. */
 static void want_if_in_doubt(struct archive_check *check, const struct codec_node *txn)
 {
     if (bytes_equal(codec_as_bytes(codec_get(txn, "outcome")), bytes_of("IN_DOUBT")) &&
-        !bytes_equal(codec_as_bytes(codec_get(txn, "mode")), bytes_of("WORKFLOW")))
+        (!bytes_equal(codec_as_bytes(codec_get(txn, "mode")), bytes_of("WORKFLOW")) ||
+         codec_as_bool(codec_get(txn, "process"))))
         json_array_append_new(check->wanted,
                               json_pack("{so sI}", "xid", make_text(codec_as_bytes(codec_get(txn, "xid"))),
                                         "created", (json_int_t)codec_as_int(codec_get(txn, "createdUs"))));

@@ -12,7 +12,7 @@
 
 #define DETAIL_BYTES_MAX 512u
 /* An application words its errors freely.  Matched by these patterns, parts of them would reach viewers. */
-constexpr size_t REASONS_ONLY = 6;
+constexpr size_t REASONS_ONLY = 7;
 
 enum part { PART_OP, PART_ACTION, PART_BRANCH, PART_BY, PART_XID, PART_DETAIL, PART_IGNORED, PART_NR };
 
@@ -35,6 +35,7 @@ static const struct {
     {"STEP_FAILED", "step %b: %d"},
     {"STEP_FAILED", "try %b: %d"},
     {"PROCESS_FAILED", "the process has failed: %d"},
+    {"PROCESS_CANCELLED", "the process was cancelled: %d"},
     {"RETRY_LIMIT", "retry limit %_ reached"},
     {"RETRY_LIMIT", "RetryCount is greater than RetryLimit%_"},
     {"TIMEOUT", "timeout"},

@@ -170,12 +170,30 @@ static void follow_idle_call(struct apply *a, struct process *p, const struct pr
 /* ---- events ---- */
 
 /* A cancellation asks for the caller's row, which may still commit. */
+void process_stop_call(struct apply *a, struct assent_bytes xid)
+{
+    struct txn call;
+    if (!txn_load(a->txn, xid, &call) || txn_ended(call.status))
+        return;
+    const bool may_commit = delegate_is_open(&call);
+    txn_because(a, &call, bytes_of("its process has ended without it"));
+    txn_stop(a, xid, &call);
+    if (may_commit)
+        txn_flag(a, xid, &call, TXN_OUTCOME_UNVERIFIED,
+                 bytes_of("an operator has decided without the caller's row"));
+}
+
 void process_follow_open_call(struct apply *a, struct process *p, enum process_mover mover)
 {
     struct process_entry entry;
     struct txn call;
     process_load_entry(p, p->state.length, &entry);
     const struct assent_bytes xid = key_bytes(&entry.call);
+    if ((p->txn.status == TXN_STOPPED && a->level >= LEVEL_STOPPED_CALLS) ||
+        p->state.is_finished_by_operator) {
+        process_stop_call(a, xid);
+        process_load_entry(p, p->state.length, &entry); /* its data was borrowed */
+    }
     if (!txn_load(a->txn, xid, &call)) /* a move has brought the process without it */
         call = (struct txn){.status = TXN_STOPPED};
     if (delegate_is_idle(&call) && p->txn.status != TXN_ROLLING_BACK) {

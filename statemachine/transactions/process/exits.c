@@ -61,6 +61,30 @@ int process_discard_signal(struct apply *a)
     return finish_exit(a, &p, "discard-signal", key_bytes(&entry.name));
 }
 
+static void decide_to_keep_work(struct apply *a, struct process *p, uint32_t kept_signals)
+{
+    p->state.is_finished_by_operator = true;
+    p->state.kept_signals = kept_signals;
+    process_forget_failures(p);
+    p->txn.reason.size = 0;
+    txn_decide(a, p->xid, &p->txn, TXN_COMMITTING);
+}
+
+/* The lost cluster may have used any signal that comes again, so none is undone. */
+void process_settle_commit(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    struct process p;
+    txn_save(a, xid, t);
+    const bool exists = process_load(a->txn, xid, &p);
+    assert(exists);
+    if (p.txn.status == TXN_SUSPENDED)
+        txn_move(&p.txn, p.txn.suspended_from);
+    p.txn.suspended_from = (enum txn_status)0;
+    decide_to_keep_work(a, &p, PROCESS_SIGNALS_MAX);
+    process_proceed(a, &p, MOVED_BY_OTHER);
+    process_save_and_reload(a, &p, t);
+}
+
 int process_finish(struct apply *a)
 {
     struct process p;
@@ -69,10 +93,6 @@ int process_finish(struct apply *a)
         return rv;
     if (p.state.phase == PROCESS_CALLING || p.state.has_step_call)
         return refuse(a, ASSENT_CONFLICT, "a call is open, and may have taken effect: fail that call first");
-    p.state.is_finished_by_operator = true;
-    p.state.kept_signals = p.state.signals;
-    process_forget_failures(&p);
-    p.txn.reason.size = 0;
-    txn_decide(a, p.xid, &p.txn, TXN_COMMITTING);
+    decide_to_keep_work(a, &p, p.state.signals);
     return finish_exit(a, &p, "finish", bytes_of(""));
 }

@@ -136,7 +136,7 @@ const struct txn_own_call process_callback = {
 
 static int check_settlement(struct apply *a, const struct txn *, enum doubt_decision decision)
 {
-    if (decision == DOUBT_COMMIT)
+    if (decision == DOUBT_COMMIT && a->level < LEVEL_SETTLED_PROCESSES)
         return refuse(a, ASSENT_INVALID,
                       "only its function can commit a process: continue it, or roll it back");
     return ASSENT_OK;
@@ -174,7 +174,7 @@ const struct txn_actions process_actions = {
     .allows = kind_allow_nothing_more,
     .check = kind_allow_action,
     .check_settlement = check_settlement,
-    .settle_commit = doubt_commit,
+    .settle_commit = process_settle_commit,
     .resume = resume,
     .hurry = hurry_awaited_call,
     .hash_state = hash_process,

@@ -210,6 +210,14 @@ static void await_lingering_call(struct apply *a, struct process *p)
         p->state.ended_positions++;
 }
 
+static void stop_next_call(struct apply *a, struct process *p)
+{
+    struct process_entry entry;
+    process_load_entry(p, p->state.ended_positions++, &entry);
+    if (entry.kind == ENTRY_CALL)
+        process_stop_call(a, key_bytes(&entry.call));
+}
+
 /* False: nothing is left. */
 static bool take_step(struct apply *a, struct process *p)
 {
@@ -224,12 +232,14 @@ static bool take_step(struct apply *a, struct process *p)
         begin_undo(p, PROCESS_UNDO_START, 0);
     else if (status != TXN_STOPPED && s->has_lingering_calls && s->ended_positions < s->length)
         await_lingering_call(a, p);
+    else if (status == TXN_STOPPED && a->level >= LEVEL_STOPPED_CALLS && s->ended_positions < s->length)
+        stop_next_call(a, p);
     else
         return false;
     return true;
 }
 
-/* A stopped process only flags the signals that it would have undone. */
+/* A stopped process only stops its calls, and flags the signals that it would have undone. */
 static void carry_out_decision(struct apply *a, struct process *p)
 {
     struct process_state *s = &p->state;
@@ -312,8 +322,7 @@ static void finish_undo(struct apply *a, struct process *p, enum signal_state st
     process_proceed(a, p, MOVED_BY_OTHER);
 }
 
-/* The caller's copy of the head is outdated. */
-static void save_and_reload(struct apply *a, struct process *p, struct txn *t)
+void process_save_and_reload(struct apply *a, struct process *p, struct txn *t)
 {
     const enum txn_status was = t->was;
     process_save(a, p);
@@ -328,7 +337,7 @@ void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t)
     const bool exists = process_load(a->txn, xid, &p);
     assert(exists);
     finish_undo(a, &p, SIGNAL_FLAGGED);
-    save_and_reload(a, &p, t);
+    process_save_and_reload(a, &p, t);
 }
 
 /* The result is in `p`. */
@@ -364,5 +373,5 @@ void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t
         process_back_off(
             a, &p, r->error.size > 0 ? r->error : bytes_of("the process has not moved in its last run"));
     }
-    save_and_reload(a, &p, t);
+    process_save_and_reload(a, &p, t);
 }

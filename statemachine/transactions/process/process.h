@@ -41,6 +41,8 @@ void process_store_result(struct apply *a, struct assent_bytes xid, const struct
 /* Take the report of the run or undo that is due, and reload `t`. */
 void process_take_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
 
+/* Commit one that was in doubt without its function, and reload `t`.  Its open call is stopped. */
+void process_settle_commit(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Go on without the undo that is due, and reload `t`. */
 void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t);
 

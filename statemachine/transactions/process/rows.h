@@ -40,8 +40,9 @@ enum signal_state {
 };
 
 static constexpr size_t PROCESS_MESSAGE_BYTES_MAX = 1024;
-/* Begins the reason of a process whose function has thrown; common/codec/conceal.c knows it. */
-#define PROCESS_REASON_FAILED "the process has failed: "
+/* These begin a reason that quotes the application; common/codec/conceal.c knows them. */
+#define PROCESS_REASON_FAILED    "the process has failed: "
+#define PROCESS_REASON_CANCELLED "the process was cancelled: "
 
 struct process_state {
     enum process_phase phase;
@@ -195,6 +196,8 @@ void process_count_failure(struct apply *a, struct process *p, struct assent_byt
 /* The event of that failure, for alerts. */
 void process_emit_failure(struct apply *a, const struct process *p);
 void process_forget_failures(struct process *p);
+/* Save it, and update the caller's copy of its head. */
+void process_save_and_reload(struct apply *a, struct process *p, struct txn *t);
 /* Give the open position its outcome. */
 void process_append_entry(struct apply *a, struct process *p, struct process_entry *entry,
                           enum process_mover mover);
@@ -204,6 +207,8 @@ void process_remove_entry(struct apply *a, struct process *p, const struct proce
 /* ---- calls.c ---- */
 
 void process_follow_open_call(struct apply *a, struct process *p, enum process_mover mover);
+/* Stop it unless it has ended.  It is flagged if its row may still commit. */
+void process_stop_call(struct apply *a, struct assent_bytes xid);
 /* Wait for the transaction of this entry, in place of the next run. */
 void process_reopen_call(struct apply *a, struct process *p, const struct process_entry *entry);
 /* Has a call of one step more than that step to undo? */

@@ -1,4 +1,6 @@
 /* Starts and cancels processes. */
+#include <stdio.h>
+
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/delivery/outbox_start.h"
@@ -119,6 +121,7 @@ int process_cancel(struct apply *a)
 {
     const struct command *c = a->command;
     const struct assent_bytes reason = text_cut(arg_bytes(c, PROCESS_CANCEL_REASON), AUDIT_REASON_BYTES_MAX);
+    char marked[sizeof PROCESS_REASON_CANCELLED + AUDIT_REASON_BYTES_MAX];
     struct process p;
     struct txn *t = &p.txn;
     const int rv = process_find(a, arg_bytes(c, PROCESS_CANCEL_XID), &p);
@@ -133,7 +136,10 @@ int process_cancel(struct apply *a)
                  bytes_of("the process has been cancelled by an outbox row, too late to roll back"));
     } else if (stands == TXN_ACTIVE) {
         t->asked = true;
-        txn_back(a, p.xid, t, reason.size > 0 ? reason : bytes_of("cancelled"));
+        (void)snprintf(marked, sizeof marked, "%s%.*s",
+                       a->level >= LEVEL_MARKED_CANCELS ? PROCESS_REASON_CANCELLED : "", (int)reason.size,
+                       reason.size > 0 ? (const char *)reason.base : "");
+        txn_back(a, p.xid, t, bytes_of(reason.size > 0 ? marked : "cancelled"));
     }
     if (arg_present(c, PROCESS_CANCEL_BY))
         audit_put(a, &(struct audit){.by = arg_bytes(c, PROCESS_CANCEL_BY),

@@ -217,13 +217,15 @@ struct process_wait process_find_wait(struct store_txn *store, const struct wall
     return wait;
 }
 
-/* With `failed`, the reason is the application's message, which viewers do not see. */
+/* The reason is usually the application's text, so viewers do not see it. */
 static void write_reason(const struct txn *t, struct codec_writer *out)
 {
     struct assent_bytes reason = t->reason;
     const bool has_failed = bytes_have_prefix(reason, bytes_of(PROCESS_REASON_FAILED));
     if (has_failed)
         (void)row_take(&reason, strlen(PROCESS_REASON_FAILED));
+    else if (bytes_have_prefix(reason, bytes_of(PROCESS_REASON_CANCELLED)))
+        (void)row_take(&reason, strlen(PROCESS_REASON_CANCELLED));
     codec_pair_text(out, "reason", reason);
     codec_pair_bool(out, "failed", has_failed);
 }

@@ -883,6 +883,30 @@ static void a_viewer_sees_no_data(void **state)
     }
 }
 
+static void a_viewer_sees_no_reason_of_a_cancellation_and_no_id_of_a_signal(void **)
+{
+    static const struct {
+        uint32_t type;
+        const char *args;
+    } queries[] = {
+        {QUERY_PROCESS, "{'xid':'p'}"},     {QUERY_TXN, "{'xid':'p'}"}, {QUERY_TXN_STATUS, "{'xid':'p'}"},
+        {QUERY_TXN_ACTIONS, "{'xid':'p'}"}, {QUERY_TXN_LIST, "{}"},     {QUERY_AUDIT, "{'xid':'p'}"}};
+    struct codec_writer query, concealed;
+    (void)send_signal("paid", ",'id':'card 4111'");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p','by':'shop','reason':'calls to card 4111 fail'}"));
+    shows("reason", "calls to card 4111 fail");
+    for (size_t i = 0; i < sizeof queries / sizeof queries[0]; i++) {
+        codec_writer_init(&query);
+        codec_writer_init(&concealed);
+        const struct assent_bytes result =
+            sm_query(h->sm, sm_encode(&query, true, queries[i].type, &h->session, queries[i].args));
+        assert_true(bytes_contain(result, "card 4111") && conceal_result(result, &concealed));
+        assert_false(bytes_contain(codec_written(&concealed), "card 4111"));
+        codec_writer_close(&concealed);
+        codec_writer_close(&query);
+    }
+}
+
 /* ---- operators and restores ---- */
 
 static void a_paused_process_only_stores_what_happens(void **state)
@@ -938,8 +962,25 @@ static void a_stopped_process_flags_its_signals(void **state)
     shows("outcome", "HEURISTIC");
     assert_string_equal(send_signal("paid", ""), "FLAGGED");
     plans("");
-    OK(rollback(h, "a")); /* it is on its own */
-    succeed("a:cancel");
+    stands(h, "a", "STOPPED");
+}
+
+static void a_stopped_process_stops_its_calls(void **)
+{
+    char xid[16];
+    for (unsigned i = 0; i < 40; i++) { /* more than one command passes */
+        (void)snprintf(xid, sizeof xid, "c%u", i);
+        make_call(i, xid, "");
+    }
+    OK(begin_call(40, "open", ""));
+    OK(act("p", "force", ""));
+    pass_time(60'000);
+    plans("");
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, "{'status':'ACTIVE,PREPARING'}"), ASSENT_OK);
+    assert_int_equal(sm_count(h, "transactions"), 0);
+    stands(h, "c39", "STOPPED");
+    stands(h, "open", "STOPPED");
+    shows("outcome", "UNVERIFIED"); /* the open call may still commit */
 }
 
 static void a_stopped_call_is_a_failure(void **state)
@@ -950,6 +991,30 @@ static void a_stopped_call_is_a_failure(void **state)
     shows("journal.0.outcome", "failure");
     shows("outcome", "UNVERIFIED");
     plans("p:callback");
+}
+
+static void a_process_in_doubt_is_committed_without_a_run_or_an_undo(void **)
+{
+    make_call(0, "a", ",'confirmUrl':'http://s/c'");
+    OK(begin_call(1, "b", ""));
+    begin_incarnation(2);
+    OK(act("p", "settle", ",'decision':'commit'"));
+    succeed("a:confirm");
+    stands(h, "b", "STOPPED");
+    shows("status", "COMMITTED");
+    shows("outcome", "UNVERIFIED");
+    assert_string_equal(send_signal("paid", ""), "FLAGGED"); /* the lost cluster may have used it */
+    plans("");
+}
+
+static void a_process_that_continues_is_flagged_whatever_the_archive_has(void **)
+{
+    begin_incarnation(2);
+    OK(act("p", "settle", ",'decision':'continue'"));
+    OK(run(COMMAND_TXN_ARCHIVED_ENDS, "{'committed':['p']}"));
+    OK(advance(0, "'end':{}"));
+    shows("status", "COMMITTED");
+    shows("outcome", "UNVERIFIED");
 }
 
 static void a_restore_puts_it_in_doubt(void **state)
@@ -966,7 +1031,6 @@ static void a_restore_puts_it_in_doubt(void **state)
     shows("journal.1.value", "8");
     plans("");
     assert_int_equal(advance(2, "'end':{}"), ASSENT_TXN_IN_DOUBT);
-    assert_int_equal(act("p", "settle", ",'decision':'commit'"), ASSENT_INVALID);
     OK(act("p", "settle", ",'decision':'rollback'"));
     undo("1");
     succeed("a:cancel");
@@ -1021,6 +1085,10 @@ int main(void)
         TEST(a_paused_process_only_stores_what_happens),
         TEST(back_does_what_its_preview_says),
         TEST(a_stopped_process_flags_its_signals),
+        TEST(a_stopped_process_stops_its_calls),
+        TEST(a_process_in_doubt_is_committed_without_a_run_or_an_undo),
+        TEST(a_process_that_continues_is_flagged_whatever_the_archive_has),
+        TEST(a_viewer_sees_no_reason_of_a_cancellation_and_no_id_of_a_signal),
         TEST(a_stopped_call_is_a_failure),
         TEST(a_restore_puts_it_in_doubt),
     };
