@@ -217,6 +217,18 @@ bench/processes: programs
 	@deploy/setup.sh integration
 	@tests/bench/orders/process_costs.py $(RELEASE) $(OPTIONS) $(addprefix --seconds ,$(BENCH_SECONDS))
 
+# The previous release, optimised like this one.
+PREVIOUS := $(shell sed -n 's/^previous_release=//p' tests/lint/run.sh)
+build/previous-$(PREVIOUS)/build/release/node/assentd:
+	@mkdir -p build/previous-$(PREVIOUS)
+	@git archive $(PREVIOUS) | tar -x -C build/previous-$(PREVIOUS)
+	@cd build/previous-$(PREVIOUS) && $(call preset,release) -DASSENT_TESTS=OFF && $(call progress,release) assentd
+
+bench/targets: setup build/previous-$(PREVIOUS)/build/release/node/assentd
+	@$(call preset,release)
+	@$(call progress,release) assentd assentctl assent-bench
+	@tests/bench/orders/targets.py $(RELEASE) build/previous-$(PREVIOUS)/build/release $(OPTIONS)
+
 bench/outbox: build
 	@deploy/setup.sh integration
 	@tests/bench/outbox.py $(RELEASE)

@@ -40,7 +40,7 @@ from isolation import isolate_network  # noqa: E402
 from lone_requests import compare_lone_requests  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import PATIENCE_S, free_ports, is_listening, until  # noqa: E402
-from ratios import Figures, has_target, print_ratios  # noqa: E402
+from ratios import Figures, print_ratios  # noqa: E402
 
 ROUNDS = 3  # after one that warms up
 # On two cores, a JVM's compilers compete with the load for minutes.  Its warm-up ends when they are nearly idle.
@@ -74,9 +74,8 @@ class Row:
     def __init__(self, name: str, description: Description, application: Application) -> None:
         self.name, self.threads, self.load = name, description.threads, description.load
         self.process, self.pids = application.process, application.pids
-        self.orders, self.seconds = 0.0, 0.0
-        self.cpu_seconds = dict.fromkeys(self.pids, 0.0)
-        self.medians_ms: list[float] = []
+        self.orders = 0
+        self.turns: list[Figures] = []
         self.counts: collections.Counter[str] = collections.Counter()
 
     def place_orders(self, threads: int, seconds: float) -> dict[str, Any]:
@@ -88,18 +87,24 @@ class Row:
             print(line, end="", file=sys.stderr)  # its log
         sys.exit(f"The row {self.name!r} has failed.")
 
-    def measure(self, seconds: float) -> None:
+    def measure_rate(self, seconds: float) -> None:
         before = read_cpu_seconds(self.pids)
-        result = self.place_orders(self.threads, seconds * (1 - SINGLE_SHARE))
-        for part, after in read_cpu_seconds(self.pids).items():
-            self.cpu_seconds[part] += after - before[part]
-        self.orders, self.seconds = self.orders + result["orders"], self.seconds + result["seconds"]
+        result = self.place_orders(self.threads, seconds)
+        cpu_ms = {part: 1000 * (after - before[part]) / result["orders"] for part, after in read_cpu_seconds(self.pids).items()}
+        self.turns.append(Figures(result["orders"] / result["seconds"], cpu_ms, result["p50Ms"]))
+        self.orders += result["orders"]
         self.counts.update(result.get("counts", {}))
-        self.medians_ms.append(self.place_orders(1, seconds * SINGLE_SHARE)["p50Ms"])
+
+    def measure(self, seconds: float) -> None:
+        """The turn gets the latency of one thread."""
+        self.measure_rate(seconds * (1 - SINGLE_SHARE))
+        self.turns[-1].p50_ms = self.place_orders(1, seconds * SINGLE_SHARE)["p50Ms"]
 
     def compute_figures(self) -> Figures:
-        cpu_ms = {part: 1000 * seconds / self.orders for part, seconds in self.cpu_seconds.items()}
-        return Figures(self.orders / self.seconds, cpu_ms, statistics.median(self.medians_ms))
+        """The medians of its turns."""
+        cpu_ms = {part: statistics.median(turn.cpu_ms[part] for turn in self.turns) for part in self.pids}
+        return Figures(statistics.median(turn.rate for turn in self.turns), cpu_ms,
+                       statistics.median(turn.p50_ms for turn in self.turns))
 
     def format_figures(self) -> str:
         figures = self.compute_figures()
@@ -176,6 +181,13 @@ def warm_up(rows: list[Row], seconds: float) -> None:
         results = [row.place_orders(row.threads, seconds / len(rows)) for row in rows]
         if sum(result.get("compilingMs", 0) for result in results) < 1000 * IDLE_SHARE * seconds:
             return
+    print(f"The JVM of the row {rows[0].name!r} was still compiling after its warm-up.", file=sys.stderr)
+
+
+def prepare_rows(build: Path, language: str) -> dict[str, Description]:
+    """It may download, so it precedes the isolation of the network."""
+    rows = json.loads(subprocess.check_output([HERE / language / "prepare", build]))
+    return {name: Description(row) if isinstance(row, list) else Description(**row) for name, row in rows.items()}
 
 
 def start_rows(stack: contextlib.ExitStack, build: Path, descriptions: dict[str, Description]) -> tuple[Cluster, list[Row]]:
@@ -216,21 +228,18 @@ def main() -> None:
     parser.add_argument("languages", nargs="*", metavar="language", help=f"some of {', '.join(languages)}; all by default")
     parser.add_argument("--seconds", type=float, default=20, help="for each row; a third more warms it up, or longer in Java")
     parser.add_argument("--only", default="", metavar="PATTERN", help="a regular expression for the names of the rows")
-    parser.add_argument("--targets", action="store_true", help="run only the rows whose ratios have a target")
     parser.add_argument("--than", type=Path, metavar="BUILD", help="also compare the nodes' cost of a lone request with this one")
     options = parser.parse_args()
     if unknown := set(options.languages) - set(languages):
         parser.error(f"there is no language {min(unknown)}")
-    prepared = {language: json.loads(subprocess.check_output([HERE / language / "prepare", options.build]))
-                for language in options.languages or languages}
+    prepared = {language: prepare_rows(options.build, language) for language in options.languages or languages}
     isolate_network()
     add_loopback_address()
     print("The rate and the CPU times, in ms for each order, are with the row's threads, and p50 is with one.\n"
           "The coordinator is the three nodes, which only idle beside DBOS, or Seata's server.")
     results = {}
     for language, rows in prepared.items():
-        if chosen := {name: Description(row) if isinstance(row, list) else Description(**row) for name, row in rows.items()
-                      if re.search(options.only, name) and (has_target(language, name) or not options.targets)}:
+        if chosen := {name: row for name, row in rows.items() if re.search(options.only, name)}:
             results[language] = compare_rows(options.build, language, chosen, options.seconds)
     print_ratios(results)
     if options.than:
