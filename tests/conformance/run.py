@@ -33,6 +33,7 @@ def parse_arguments():
     parser.add_argument("languages", nargs="+", choices=LANGUAGES)
     parser.add_argument("--database", choices=SERVERS, help="default: postgresql, or for a stack one that it supports")
     parser.add_argument("--tls", action="store_true", help="use a cluster with TLS, a token and a namespace")
+    parser.add_argument("--pooler", action="store_true", help="use PostgreSQL behind PgBouncer in transaction mode")
     parser.add_argument("--only", default="", metavar="PATTERN", help="run the situations whose names match this expression")
     parser.add_argument("--share", nargs=2, type=int, default=[1, 1], metavar=("NUMBER", "COUNT"),
                         help="of the situations with two services, run only one of COUNT shares")
@@ -40,7 +41,12 @@ def parse_arguments():
                         help="in place of the default services, run the lines of each language's file `stacks`: "
                              "all (the default), first, or those with these words")
     parser.add_argument("--complete", action="store_true", help="run both databases and all stacks, as `make conformance` does")
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if arguments.pooler:
+        if arguments.complete or arguments.database == "mariadb":
+            parser.error("--pooler needs PostgreSQL, and so excludes --complete and --database mariadb")
+        arguments.database = "postgresql"
+    return arguments
 
 
 def assign_stacks(languages, choice, database):
@@ -105,7 +111,8 @@ def main():
     isolate_network()
     for kind, has_tls, share, labels in plans:
         with SERVERS[kind]() as server, Cluster(arguments.build, 3, NODE_OPTIONS, secure=has_tls) as cluster:
-            world = World(cluster, server, {label: commands[label] for label in labels if label in commands})
+            world = World(cluster, server, {label: commands[label] for label in labels if label in commands},
+                          server.start_pooler() if arguments.pooler else None)
             failures += run_suite(world, [run for run in list_runs(world.services, share)
                                           if re.search(arguments.only.replace(" ", "_"), run[0].__name__)])
     exit_with(failures if plans else ["no stack matches"])

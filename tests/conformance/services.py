@@ -35,7 +35,7 @@ class Service:
         self.gateway = Proxy(lambda request: send(self.port, request))
         self.uplink = Uplink(world.forward_to_cluster, world.server_tls)
         self.work_url = f"{self.gateway.url}/work"
-        self.database_port = world.server.port
+        self.database_port = world.pooler_port or world.server.port
         self.create_database()
 
     def create_database(self):
@@ -43,7 +43,8 @@ class Service:
         server.execute(f"create database {self.name}")
         self.execute(f"create table journal (position {'bigserial' if is_postgresql else 'serial'} primary key, "
                      "id varchar(64) not null, event varchar(64) not null)")
-        self.world.call("PUT", f"/resource/{self.name}", {**server.resource, "database": self.name})
+        self.world.call("PUT", f"/resource/{self.name}", {**server.resource, "address": f"127.0.0.1:{self.database_port}",
+                                                          "database": self.name})
 
     def describe_database(self):
         return {"DATABASE_KIND": self.world.server.resource["kind"], "DATABASE_PORT": self.database_port,
@@ -64,6 +65,8 @@ class Service:
         if world.cluster.tls:
             settings |= {"ASSENT_TOKEN": world.cluster.token, "ASSENT_CA_FILE": world.cluster.ca,
                          "ASSENT_NAMESPACE": world.namespace}
+        if world.pooler_port:
+            settings["BEHIND_POOLER"] = 1
         if self.stack:
             settings["STACK"] = self.stack
         self.is_killed = self.is_announcing = False
@@ -148,10 +151,10 @@ class Service:
 
 
 class World:
-    """`outside` stands for hooks and the receivers of messages."""
+    """`outside` stands for hooks and the receivers of messages.  Services and nodes connect to `pooler_port` if it is given."""
 
-    def __init__(self, cluster, server, commands):
-        self.cluster, self.server, self.server_tls = cluster, server, None
+    def __init__(self, cluster, server, commands, pooler_port=None):
+        self.cluster, self.server, self.server_tls, self.pooler_port = cluster, server, None, pooler_port
         self.namespace = "shop" if cluster.tls else ""
         if cluster.tls:
             self.server_tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)

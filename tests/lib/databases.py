@@ -158,7 +158,7 @@ class Postgres(Server):
         settings = self.write_file(
             f"pooler-{port}.ini", f"[databases]\n* = host=127.0.0.1 port={self.port} user={user or self.user}\n[pgbouncer]\n"
             f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n"
-            "pool_mode = transaction\nserver_round_robin = 1\nserver_reset_query_always = 1\n")
+            "max_client_conn = 500\npool_mode = transaction\nserver_round_robin = 1\nserver_reset_query_always = 1\n")
         self.poolers.append(self.spawn("pgbouncer", settings))
         until(lambda: is_listening(port), "PgBouncer listens")
         return port

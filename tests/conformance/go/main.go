@@ -61,7 +61,11 @@ func findDialect() assent.Dialect {
 
 func findAddress() (driver, address string) {
 	if findDialect() == assent.PostgreSQL {
-		return "pgx", os.ExpandEnv("postgres://$DATABASE_USER@127.0.0.1:$DATABASE_PORT/$DATABASE_NAME")
+		address = os.ExpandEnv("postgres://$DATABASE_USER@127.0.0.1:$DATABASE_PORT/$DATABASE_NAME?sslmode=disable")
+		if os.Getenv("BEHIND_POOLER") != "" {
+			address += "&default_query_exec_mode=cache_describe"
+		}
+		return "pgx", address
 	}
 	return "mysql", os.ExpandEnv("$DATABASE_USER@tcp(127.0.0.1:$DATABASE_PORT)/$DATABASE_NAME")
 }
@@ -90,7 +94,7 @@ func startDefault() {
 		serve(adapter[*sql.Tx]{assent.SQL(assent.MySQL, openSQL(), openSQL()), commit, nestBySQL[*sql.Tx]})
 	}
 	_, address := findAddress()
-	serve(adapter[pgx.Tx]{must(assentpgx.New(ctx, must(pgxpool.New(ctx, address+"?pool_max_conns=4")))),
+	serve(adapter[pgx.Tx]{must(assentpgx.New(ctx, must(pgxpool.New(ctx, address+"&pool_max_conns=4")))),
 		func(ctx context.Context, tx pgx.Tx) error { return tx.Commit(ctx) },
 		func(ctx context.Context, tx pgx.Tx, work func(pgx.Tx) error) error {
 			return pgx.BeginFunc(ctx, tx, work)

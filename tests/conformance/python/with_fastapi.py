@@ -16,7 +16,9 @@ import assent.fastapi
 import assent.httpx
 
 URL = "postgresql+asyncpg://{DATABASE_USER}@127.0.0.1:{DATABASE_PORT}/{DATABASE_NAME}".format_map(environ)
-sessions = async_sessionmaker(create_async_engine(URL, pool_size=4, max_overflow=0))
+UNPREPARED = {"statement_cache_size": 0, "prepared_statement_cache_size": 0, "prepared_statement_name_func": lambda: ""}
+sessions = async_sessionmaker(create_async_engine(URL, pool_size=4, max_overflow=0,
+                                                  connect_args=UNPREPARED if "BEHIND_POOLER" in environ else {}))
 client, steps, guard = assent.AsyncClient(trace=operations.add_trace), assent.Steps(sessions), assent.AsyncGuard(key=None)
 receiver, seen_keys, tasks = assent.AsyncGuard(), set[str](), set[object]()
 outbox = assent.AsyncOutbox(client, environ["RESOURCE"])

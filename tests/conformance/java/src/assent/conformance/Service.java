@@ -83,7 +83,8 @@ class Service {
     public static void main(String[] args) {
         new SpringApplicationBuilder(Service.class).properties("server.address=127.0.0.1", "server.port=${PORT}",
                 "spring.application.name=${ASSENT_APPLICATION}", "spring.main.banner-mode=off", "logging.level.root=warn",
-                "spring.datasource.url=jdbc:${DATABASE_KIND}://127.0.0.1:${DATABASE_PORT}/${DATABASE_NAME}",
+                "spring.datasource.url=jdbc:${DATABASE_KIND}://127.0.0.1:${DATABASE_PORT}/${DATABASE_NAME}"
+                        + (System.getenv("BEHIND_POOLER") == null ? "" : "?prepareThreshold=0"),
                 "spring.datasource.username=${DATABASE_USER}", "spring.datasource.hikari.maximum-pool-size=4",
                 "assent.nodes=${ASSENT_ENDPOINTS}", "assent.outbox-resource=${RESOURCE}", "assent.propagation.join=true",
                 "assent.propagation.services=${SERVICES}").run();
