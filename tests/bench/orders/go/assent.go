@@ -17,12 +17,16 @@ func newAssent(pool *pgxpool.Pool) coordinator {
 	return withAssent{must(assent.NewService(must(assentpgx.New(ctx, pool)), assent.Config{}))}
 }
 
-func (a withAssent) declareStep(c change) func(context.Context, int) {
-	step := assent.Saga(a.service, c.name, func(ctx context.Context, tx pgx.Tx, item int) (struct{}, error) {
+func (a withAssent) declareChange(c change) func(context.Context, int) (struct{}, error) {
+	return assent.Saga(a.service, c.name, func(ctx context.Context, tx pgx.Tx, item int) (struct{}, error) {
 		return struct{}{}, execute(ctx, tx, c.statement, item, 1)
 	}, func(ctx context.Context, tx pgx.Tx, call assent.Call[int, struct{}]) error {
 		return execute(ctx, tx, c.statement, call.Argument, -1)
 	})
+}
+
+func (a withAssent) declareStep(c change) func(context.Context, int) {
+	step := a.declareChange(c)
 	return func(ctx context.Context, item int) { must(step(ctx, item)) }
 }
 

@@ -94,9 +94,26 @@ func runProcess(run *assent.Run[pgx.Tx], variation string, positions, item int) 
 	}
 }
 
+// declareSteps returns the function of the variation "steps".
+func (a withAssent) declareSteps() func(*assent.Run[pgx.Tx], int) {
+	store := assent.Saga(a.service, "store", func(ctx context.Context, tx pgx.Tx, item int) (struct{}, error) {
+		return struct{}{}, execute(ctx, tx, insert, item)
+	}, func(context.Context, pgx.Tx, assent.Call[int, struct{}]) error { return nil })
+	steps := []func(context.Context, int) (struct{}, error){a.declareChange(changes[0]), a.declareChange(changes[1]), store}
+	return func(run *assent.Run[pgx.Tx], item int) {
+		for _, step := range steps {
+			must(run.Step("change", step, item))
+		}
+	}
+}
+
 func (a withAssent) prepareProcess(variation string, positions int) timedOrder {
+	function := func(run *assent.Run[pgx.Tx], item int) { runProcess(run, variation, positions, item) }
+	if variation == "steps" {
+		function = a.declareSteps()
+	}
 	process := a.service.Process("order", func(run *assent.Run[pgx.Tx], item int) (bool, error) {
-		runProcess(run, variation, positions, item)
+		function(run, item)
 		return true, nil
 	}).Accept(paid, nil)
 	go listen(a.service.Handler(http.NotFoundHandler()))
@@ -123,7 +140,7 @@ func (a withAssent) prepareProcess(variation string, positions int) timedOrder {
 }
 
 func (d withDBOS) prepareProcess(variation string, _ int) timedOrder {
-	if variation == "three" {
+	if variation == "three" || variation == "steps" {
 		return timeWhole(d.prepareOrder(false))
 	}
 	workflow := func(workflow dbos.Context, item int) (bool, error) {
