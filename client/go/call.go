@@ -3,6 +3,7 @@ package assent
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -81,10 +82,10 @@ func (r *Run[Tx]) prepareCall() guardTable {
 
 // connect begins the local transaction of an attempt before the cluster starts its timeout. Call limit when it has
 // done so, and defer release.
-func (r *Run[Tx]) connect(plan localPlan, global *transaction) (l *local[Tx], limit func(time.Time) context.Context, release func()) {
+func (r *Run[Tx]) connect(isolation sql.IsolationLevel, global *transaction) (l *local[Tx], limit func(time.Time) context.Context, release func()) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	timer := time.AfterFunc(defaultTimeout, cancel)
-	l, err := r.service.beginLocal(ctx, plan, global)
+	l, err := r.service.beginLocal(ctx, localPlan{role: roleCaller, isolation: isolation}, global)
 	if timer.Stop(); err != nil {
 		cancel()
 		r.suspend("the call has got no connection to its database: " + describeError(err))
@@ -117,7 +118,7 @@ func (r *Run[Tx]) attemptCall(name string, options callerOptions, work func(cont
 	query := c.describeQuery()
 	query.Payload, _ = json.Marshal(callPayload{c.table.location, true})
 	c.announcement = query
-	l, limit, release := r.connect(localPlan{role: roleCaller, isolation: options.isolation}, c.transaction)
+	l, limit, release := r.connect(options.isolation, c.transaction)
 	defer release()
 
 	body := fields{"name": name, "xid": c.xid, "branch": query.Branch, "queryUrl": query.URL, "signingKey": query.SigningKey, "payload": query.Payload}

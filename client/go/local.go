@@ -204,11 +204,6 @@ func (s *Service[Tx]) runLocal(ctx context.Context, plan localPlan, work func(co
 	if err != nil {
 		return err
 	}
-	return s.completeLocal(ctx, l, work)
-}
-
-// completeLocal is runLocal for a transaction that has begun.
-func (s *Service[Tx]) completeLocal(ctx context.Context, l *local[Tx], work func(context.Context, *local[Tx]) error) (err error) {
 	defer func() { err = s.rollBackLocal(ctx, l, err) }()
 	if err := l.closeWork(ctx, work(l.makeScope(ctx), l)); err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"time"
 )
 
 // Step makes a call that consists of one step, such as a request to a payment provider. The function must be one that
@@ -98,12 +97,10 @@ func (r *Run[Tx]) describeStepCall(name string, declared *step[Tx], stored *payl
 	return body
 }
 
-// attemptStep needs no caller, because the step's own guard row decides.
+// attemptStep needs no caller, because the step's own guard row decides. The step takes its connection after the
+// request, so that its row can travel with BEGIN; a timeout costs it no compensation.
 func (r *Run[Tx]) attemptStep(name string, options callerOptions, declared *step[Tx], argument json.RawMessage) (committed fields) {
 	location := r.prepareCall().location
-	l, limit, release := r.connect(localPlan{role: roleStep, isolation: declared.isolation, isInCall: true}, nil)
-	defer release()
-
 	stored := &payload{location, argument}
 	body := r.describeStepCall(name, declared, stored)
 	timeout := options.addLimits(body)
@@ -111,20 +108,22 @@ func (r *Run[Tx]) attemptStep(name string, options callerOptions, declared *step
 	if r.advance(fields{"step": body}, &response); response.Payload != nil {
 		stored = response.Payload
 	}
-	ctx := limit(time.Now().Add(timeout))
-	l.key = rowKey{response.CallXID, body["branch"].(string)}
+	ctx, cancel := context.WithTimeout(r.ctx, timeout)
+	defer cancel()
+	key := rowKey{response.CallXID, body["branch"].(string)}
 
-	report, isCommitting := fields{"xid": l.key.xid, "branch": l.key.branch, "attempt": response.Attempt}, false
+	report, isCommitting := fields{"xid": key.xid, "branch": key.branch, "attempt": response.Attempt}, false
 	describe := func(err error) fields {
 		ended := progress{isHeuristic: errors.Is(err, errEnded)}
 		if !isCommitting || errors.Is(err, ErrRolledBack) {
-			ended.failedStep = failedStep{branch: l.key.branch, message: describeError(err)}
+			ended.failedStep = failedStep{branch: key.branch, message: describeError(err)}
 		}
 		return describeFailedCall(report, ended, err)
 	}
 	var result json.RawMessage
 	r.runAttempt(describe, func() error {
-		return r.service.completeLocal(ctx, l, func(ctx context.Context, l *local[Tx]) (err error) {
+		plan := localPlan{role: roleStep, isolation: declared.isolation, key: key, initial: row{state: -stateDone}, isInCall: true}
+		return r.service.runLocal(ctx, plan, func(ctx context.Context, l *local[Tx]) (err error) {
 			defer r.recoverPanic(&err)
 			if stored.location != location {
 				return makeCodeError("the step has begun in the database %v, but this service uses %v", stored.location, location)
@@ -140,12 +139,9 @@ func (r *Run[Tx]) attemptStep(name string, options callerOptions, declared *step
 
 // runStepOnce returns the result of an earlier attempt that has committed.
 func (l *local[Tx]) runStepOnce(ctx context.Context, declared *step[Tx], argument json.RawMessage) (json.RawMessage, error) {
-	switch found, err := l.put(ctx, l.key, row{state: -stateDone}); {
-	case err != nil:
-		return nil, err
-	case found.state == stateDone || found.state == stateConfirmed:
+	if l.found.state == stateDone || l.found.state == stateConfirmed {
 		return l.readStepResult(ctx)
-	case found.state != stateNone:
+	} else if l.found.state != stateNone {
 		return nil, fmt.Errorf("assent: the step %s was cancelled before it could run", declared.names[0])
 	}
 	result, err := declared.try(ctx, l.tx, argument)
