@@ -1,6 +1,6 @@
 import { AsyncResource } from "node:async_hooks";
 
-import type { Client, ClientBase, CustomTypesConfig, Pool, PoolClient, QueryResult } from "pg";
+import type { Client, Pool, PoolClient } from "pg";
 
 import { CommitFailed, explainBegin, explainCommit } from "./boundary.js";
 import {
@@ -13,29 +13,12 @@ import {
   numberValues,
   type Rows,
 } from "./database.js";
+import { PreparedStatements, type Result, runInline, runQuery } from "./pg-statements.js";
 import { overrideMembers, Watch } from "./watch.js";
 
-/** The application's parsers do not apply to the library's statements. */
-const AS_TEXT = { getTypeParser: () => String } as CustomTypesConfig;
 const WATCH = Symbol("watch");
 
 type Statement = string | { text?: string; cursor?: { text?: string }; submit?: unknown; callback?: unknown };
-
-/** Returns the result of the last statement in `text`. */
-async function runQuery(client: ClientBase, text: string, values: unknown[] = []): Promise<Rows & { command: string }> {
-  const results: QueryResult | QueryResult[] = await client.query({ text, values, types: AS_TEXT });
-  const { rows, rowCount, command } = [results].flat().at(-1) as QueryResult<Record<string, unknown>>;
-  return { rows, count: rowCount ?? 0, command };
-}
-
-/** Statements that share a round trip cannot have parameters. */
-function inlineValues(client: ClientBase, statement: string, values: unknown[]): string {
-  let position = 0;
-  return statement.replaceAll("?", () => {
-    const value = values[position++] as string | number;
-    return typeof value === "number" ? String(value) : client.escapeLiteral(value);
-  });
-}
 
 function guardClient(client: PoolClient, watch: Watch): PoolClient {
   const send = client.query.bind(client) as (...given: unknown[]) => unknown;
@@ -58,11 +41,16 @@ function guardClient(client: PoolClient, watch: Watch): PoolClient {
   return overrideMembers(client, { query, release: refuse, end: refuse, [WATCH]: watch });
 }
 
-async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isolation): Promise<Connection<PoolClient>> {
+/** In the pool for steps, which has `prepared`, BEGIN travels with the first statement. */
+async function beginTransaction(
+  pool: Pool,
+  prepared: PreparedStatements | undefined,
+  isolation?: Isolation,
+): Promise<Connection<PoolClient>> {
   const client = await pool.connect();
   const ignoreError = (): void => undefined; // the next statement reports it; without a listener the process would end
   client.on("error", ignoreError);
-  const run = (text: string): ReturnType<typeof runQuery> => runQuery(client, text);
+  const run = (text: string): Promise<Result> => runQuery(client, text);
   const discard = (error: unknown): never => {
     client.release(true);
     throw error;
@@ -71,12 +59,14 @@ async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isola
     throw await explainBegin(error, run);
   };
   let begin = isolation ? `begin isolation level ${isolation};` : "begin;"; // empty once it has been sent
-  if (!mayDefer) {
+  if (prepared) {
+    await prepared.inspect(client)?.catch(failBegin).catch(discard);
+  } else {
     await run(begin).catch(failBegin).catch(discard);
     begin = "";
   }
   const watch = new Watch();
-  let hasBegun = !mayDefer; // the pool's listener for new connections may have queued a statement before BEGIN
+  let hasBegun = !prepared; // the pool's listener for new connections may have queued a statement before BEGIN
   const noteStatus = ({ status }: { status: string }): void => {
     if (status !== "I") hasBegun = true;
     else watch.hasEnded ||= hasBegun;
@@ -87,9 +77,9 @@ async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isola
   const protocol = (client as Partial<Client>).connection; // pg-native has none
   protocol?.prependListener("readyForQuery", noteStatus).on("commandComplete", noteCommand);
   if (protocol) watch.hasEnded = false;
-  const end = async (text: string, how: string): Promise<void> => {
+  const end = async (how: string, send = (): Promise<Result> => run(how)): Promise<void> => {
     protocol?.off("readyForQuery", noteStatus).off("commandComplete", noteCommand);
-    const { command } = await run(text).catch(async (error: unknown) =>
+    const { command } = await send().catch(async (error: unknown) =>
       discard(how === "commit" ? await explainCommit(error, run) : error),
     );
     client.off("error", ignoreError).release();
@@ -99,24 +89,37 @@ async function beginTransaction(pool: Pool, mayDefer: boolean, isolation?: Isola
   return {
     tx: guardClient(client, watch),
     watch,
-    query(statement, values = []): Promise<Rows> {
+    async query(statement, values = []): Promise<Rows> {
       if (!begin) return runQuery(client, numberValues("postgresql", statement), values);
-      const text = begin + inlineValues(client, statement, values);
+      const before = begin;
       begin = "";
-      return run(text).catch(failBegin);
+      const first =
+        prepared && statement.startsWith("insert")
+          ? prepared.run(client, statement, values, before)
+          : runInline(client, statement, values, before);
+      const result = await first.catch(failBegin);
+      watch.hasEnded &&= false; // the statement may have been repeated in a new transaction
+      return result;
     },
-    end: (how) => end(how, how),
-    commitAfter: (statement, values) => end(`${inlineValues(client, statement, values)}; commit`, "commit"),
+    end: (how) => end(how),
+    commitAfter: (statement, values) =>
+      end("commit", () =>
+        prepared
+          ? prepared.run(client, statement, values, "", "; commit")
+          : runInline(client, statement, values, "", "; commit"),
+      ),
   };
 }
 
 /** Adapts node-postgres. Steps and their callbacks run in the second pool. */
 export function adaptPg(callers: Pool, steps: Pool): Database<PoolClient> {
   checkPools(callers, steps);
+  const prepared = new PreparedStatements();
   return {
     dialect: "postgresql",
     poolSize: callers.options.max,
-    begin: (pool, isolation) => beginTransaction(pool === "steps" ? steps : callers, pool === "steps", isolation),
+    begin: (pool, isolation) =>
+      pool === "steps" ? beginTransaction(steps, prepared, isolation) : beginTransaction(callers, undefined, isolation),
     async readLogin(): Promise<Login> {
       const client = await steps.connect();
       client.release();

@@ -49,6 +49,17 @@ test("the first senders do not wait for a second connection", LIMIT, async (t) =
   await Promise.all([service.transaction(send), service.transaction(send)]).finally(() => held.release());
 });
 
+test("the guard's statements are prepared, and outlast a reset of the session", LIMIT, async (t) => {
+  const shop = await startService(t);
+  const { take, count } = await declareTake(shop, "prepared");
+  const order = () => shop.service.transaction((tx) => take(null, tx));
+  await order().then(order);
+  assert.equal((await shop.steps.query("select from pg_prepared_statements")).rowCount, 2);
+  await shop.steps.query("discard all");
+  await order().then(order);
+  assert.equal(await count(), 1);
+});
+
 test("a step that waits for its caller's lock ends with the transaction", LIMIT, async (t) => {
   const shop = await startService(t);
   const { take, count } = await declareTake(shop, "locked");
