@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.internal.jdbc.Jdbc;
 import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentPropagation;
@@ -11,9 +12,11 @@ import assent.test.World;
 import jakarta.jms.Connection;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSContext;
+import jakarta.jms.JMSException;
 import jakarta.jms.MessageListener;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
+import jakarta.jms.XAConnection;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.Transaction;
 import java.net.URI;
@@ -112,6 +115,26 @@ class JmsTest {
             left.createProducer().send(left.createQueue(queue), "left");
         }
         assertQueued("committed");
+    }
+
+    /** Those of ActiveMQ Classic give a session that is not transacted, whatever mode is requested. */
+    @Test
+    void connectionsWithoutLocalTransactionsRefuseASessionThatWouldLoseItsMessage() throws Exception {
+        try (AssentJta jta = new AssentJta(World.CLIENT, Duration.ofMinutes(2), Duration.ofHours(1));
+                ActiveMQXAConnectionFactory broker = new ActiveMQXAConnectionFactory(World.broker()) {
+                    @Override
+                    public XAConnection createXAConnection() throws JMSException {
+                        XAConnection real = super.createXAConnection();
+                        return Jdbc.createProxy(XAConnection.class, (self, method, args) -> method.getName()
+                                .equals("createSession") ? real.createSession() : Jdbc.forward(real, method, args));
+                    }
+                };
+                Connection connection = AssentJms.connectionFactory(jta, "jms", broker).createConnection()) {
+            for (int mode : new int[] {Session.SESSION_TRANSACTED, Session.CLIENT_ACKNOWLEDGE}) {
+                String refusal = assertThrows(JMSException.class, () -> connection.createSession(mode)).getMessage();
+                assertTrue(refusal.contains("Give the listener the JTA transaction manager"), refusal);
+            }
+        }
     }
 
     @Test

@@ -392,10 +392,11 @@ class JtaTest {
         } else {
             World.sql(MARIADB).execute("create function " + name + "() returns int deterministic begin update account" + update
                     + "; return 1; end");
+            World.sql(MARIADB).execute("create view " + name + " as select " + name + "() as done");
         }
         String xid = begin();
         new JdbcTemplate(writer.equals("a") ? a : b).execute(writer.equals("a") ? "update " + name + update
-                : "select " + name + "()");
+                : "select done from " + name);
         onCall = call -> {
             if (call.startsWith(lastCall)) {
                 onCall = later -> { };
@@ -406,6 +407,36 @@ class JtaTest {
         assertEquals(status, World.awaitEnd(client, xid));
         assertEquals(1, World.balance(writer.equals("a") ? POSTGRESQL : MARIADB, account));
         World.superuser().execute("drop server if exists " + name + " cascade");
+    }
+
+    @ParameterizedTest
+    @CsvSource(delimiter = ';', value = {"h2; select 1 from final table (%s)", "postgresql; %s"})
+    void theClusterLearnsOfAnyWriteToAnApplicationResource(String resource, String statement) throws Exception {
+        AssentClient client = World.client(LONG_NAMESPACE);
+        open(client);
+        CLIENT.post("/resource/own-" + resource, Map.of("kind", "application"));
+        String url = resource.equals("h2") ? World.h2() : POSTGRESQL;
+        DataSource own = jta.dataSource("own-" + resource, World.observe(XADataSource.class, World.xa(url), "own", call -> {
+            if (call.startsWith("after own commit")) {
+                throw new InternalError("the process stops here");
+            }
+        }), 1);
+        int row = World.openAccount(url);
+        String xid = begin();
+        new JdbcTemplate(own).execute(statement.formatted("update account set balance = 1 where id = " + row));
+        assertThrows(Throwable.class, jta::commit);
+        assertEquals(List.of("COMMITTED", 1L), List.of(World.awaitEnd(client, xid), World.balance(url, row)));
+    }
+
+    @Test
+    void anUnregisteredWriterDoesNotCommitInATransactionThatTheClusterKnows() throws Exception {
+        open(World.client(LONG_NAMESPACE));
+        DataSource unregistered = jta.optionalDataSource("unregistered", World.xa(MARIADB), 1);
+        begin();
+        new JdbcTemplate(a).queryForList("select * from account");
+        add(unregistered, account, 1);
+        assertThrows(RollbackException.class, jta::commit);
+        assertEquals(UNMOVED, balances(account));
     }
 
     @Test

@@ -1,7 +1,6 @@
 package assent.jta;
 
 import assent.client.AssentException;
-import assent.client.internal.Warnings;
 import assent.client.internal.jdbc.Jdbc;
 import jakarta.jms.Connection;
 import jakarta.jms.JMSException;
@@ -49,9 +48,9 @@ final class JmsSessions extends PooledXAConnection {
         } else if (probeLocalSessions()) {
             return local.createSession(transacted, mode);
         }
-        Warnings.JTA.logOnce("The XA connections of {0} have no local transactions, so a session outside JTA acknowledges and "
-                + "sends at once. Give the listener the JTA transaction manager, or a connection factory without XA", resource);
-        return super.createSession(false, Session.AUTO_ACKNOWLEDGE);
+        throw new JMSException("the XA connections of " + resource + " have no local transactions, so this session would "
+                + "acknowledge at once, and a listener that fails would lose its message. Give the listener the JTA transaction "
+                + "manager, or a connection factory without XA");
     }
 
     /** ActiveMQ Classic has none. */

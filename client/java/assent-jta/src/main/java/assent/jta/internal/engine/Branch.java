@@ -105,14 +105,17 @@ public final class Branch {
         return !commit && code == XAException.XAER_NOTA ? Ending.AS_DECIDED : Ending.PENDING;
     }
 
-    /** Of a writer. A branch at MariaDB or MySQL counts as one even if it has only read. */
-    boolean seemsToWrite() {
-        return lease == null || !lease.countsAsWriter() || lease.tables.hasChangedRows() || lease.hasHiddenWrite;
+    /** After its vote. Only PostgreSQL, MariaDB and MySQL can show that a branch has merely read. */
+    boolean mayHaveWritten() {
+        if (lease != null && lease.session.isPostgresql()) {
+            return !lease.ballot.evidence.isEmpty();
+        }
+        return lease == null || !lease.session.isMysql() || lease.tables.hasChangedRows() || lease.hasHiddenWrite;
     }
 
-    /** Whether the leader could find out how it has ended. */
+    /** Whether the leader could find out how a commit in one phase has ended. */
     boolean hasEvidence() {
-        return !application && !id.isLocal() && lease != null && !lease.ballot.evidence.isEmpty();
+        return !application && !id.isLocal() && lease != null && lease.session.isPostgresql() && !lease.ballot.evidence.isEmpty();
     }
 
     /** Locks must outlast the work that they protect, and a broker's messages must not overtake the rows. */

@@ -171,8 +171,8 @@ public final class Completion {
      * PostgreSQL cannot prepare after NOTIFY, a temporary table or a foreign one, and leaves evidence instead.
      */
     private boolean needsTwoPhases(List<Branch> writers) {
-        return isDistributed(writers) || cluster.isKnown() && writers.stream().anyMatch(branch -> !branch.id.isLocal()
-                && (branch.lease == null || !branch.lease.session.isPostgresql()) && branch.seemsToWrite());
+        return isDistributed(writers)
+                || cluster.isKnown() && writers.stream().anyMatch(branch -> branch.mayHaveWritten() && !branch.hasEvidence());
     }
 
     /**

@@ -215,8 +215,8 @@ public final class Pool {
             try (watch) {
                 if (writeWatch != null && !branch.id.isLocal() && completion.nested) {
                     writeWatch.noteStatement(sql);
-                } else if (writeWatch != null && (branch.id.isLocal() ? needsReadOnlyVote() || savepoints.mayExist()
-                        : mayHideOnlyWrite(sql))) {
+                } else if (writeWatch != null
+                        && (branch.id.isLocal() && (needsReadOnlyVote() || savepoints.mayExist()) || mayHideOnlyWrite(sql))) {
                     writeWatch.startCounting();
                 }
                 Object result = execution.run();
@@ -269,11 +269,10 @@ public final class Pool {
             return completion.spansServices() || transaction.step() != null && completion.branches.get(0) != branch;
         }
 
-        /** An only writer that the cluster knows must prepare, so the server counts the writes of a query's functions. */
+        /** An only writer that the cluster knows must prepare, so the server counts what its queries write. */
         private boolean mayHideOnlyWrite(String sql) {
             return transaction.cluster().isKnown() && !voting && !transaction.completion.spansServices()
-                    && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && SqlText.of(sql).mayCallFunction()
-                    && !StatementWatch.needsNeighbour(sql);
+                    && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && !StatementWatch.needsNeighbour(sql);
         }
 
         /** Makes the transaction rollback-only, because the application may catch the exception that this returns. */
@@ -413,7 +412,7 @@ public final class Pool {
                 transaction.children().recordOutsideWrite(reason);
             }
             if (countsAsWriter()) {
-                hasHiddenWrite = writeWatch != null && !branch.id.isLocal() && !transaction.completion.spansServices()
+                hasHiddenWrite = writeWatch != null && transaction.cluster().isKnown() && !transaction.completion.spansServices()
                         && !tables.hasChangedRows() && writeWatch.hasCountedWrite();
                 return onlyRead ? Vote.READ : Vote.WROTE;
             }

@@ -78,10 +78,18 @@ public final class VoteQueries {
             try (PreparedStatement statement = prepareVote(needsEvidence ? VOTE : SETTINGS)) {
                 if (!needsEvidence) {
                     runVote(statement);
-                } else if (readVote(statement) == Vote.WROTE && evidence.isEmpty()) { // only to foreign tables
-                    session.listRows(NEW_ID).forEach(row -> evidence.put("transaction", row.get(0)));
+                } else {
+                    completeEvidence(readVote(statement));
                 }
             }
+        }
+
+        /** A branch that has written only to foreign tables has no id yet. */
+        private Vote completeEvidence(Vote vote) throws SQLException {
+            if (vote == Vote.WROTE && evidence.isEmpty()) {
+                session.listRows(NEW_ID).forEach(row -> evidence.put("transaction", row.get(0)));
+            }
+            return vote;
         }
 
         /** PostgreSQL: for one of several. With {@code guard}, a writer may write its guard row in the same round trip. */
@@ -93,7 +101,7 @@ public final class VoteQueries {
                     if (evidence.containsKey("transaction")) {
                         evidence.put("guard", GuardTables.nameForLeader(session, table));
                     }
-                    return vote;
+                    return completeEvidence(vote);
                 } catch (SQLException e) {
                     if (!ServerWrites.READ_ONLY_TRANSACTION.equals(e.getSQLState()) && !NO_PRIVILEGE.equals(e.getSQLState())) {
                         guardTables.expire();
@@ -105,7 +113,7 @@ public final class VoteQueries {
                 }
             }
             try (PreparedStatement statement = prepareVote(VOTE)) {
-                return readVote(statement);
+                return completeEvidence(readVote(statement));
             }
         }
 
