@@ -192,6 +192,8 @@ def run_fixture(build, cache, folder, classes):
     for name in "retry-a-request.md", "why-an-order-failed.md":
         [recipe] = re.findall(r"```java\n(.*?)```", (SOURCES / "docs/how-to" / name).read_text(encoding="utf-8"), re.DOTALL)
         assert textwrap.indent(recipe, "    ") in recipes, name
+    checkout = (HERE / "fixture/src/assent/fixture/CheckoutTest.java").read_text(encoding="utf-8").split("*/\n", 1)[1]
+    assert checkout in (SOURCES / "docs/how-to/test-your-service.md").read_text(encoding="utf-8")
     compiled, others = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT), HERE / "fixture").split(":", 1)
     isolate_network()
     with Servers(build, folder) as servers:

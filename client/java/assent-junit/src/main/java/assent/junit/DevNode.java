@@ -45,6 +45,7 @@ public final class DevNode {
     private static final Duration RESPONSE_TIMEOUT = Duration.ofMinutes(10);
     private static DevNode shared;
 
+    private final WorkerLocks locks = new WorkerLocks();
     private final Path folder;
     private final String endpoints;
     private final String propagationKey;
@@ -53,6 +54,7 @@ public final class DevNode {
     private final List<AssentClient> clients = new CopyOnWriteArrayList<>();
     /** By the names of the resources. */
     private final Map<String, Database> registered = new HashMap<>();
+    private volatile boolean allowsFailures;
 
     /** {@code user} and {@code password} may be null. */
     record Database(String namespace, String url, String user, String password, boolean hasOutbox) {
@@ -61,6 +63,9 @@ public final class DevNode {
     private DevNode() throws IOException, InterruptedException {
         NodeProcess process = new NodeProcess();
         String given = System.getenv().getOrDefault("ASSENT_TEST_ENDPOINTS", "");
+        if (!given.isEmpty()) {
+            locks.acquire("the development node " + given);
+        }
         JsonNode started = given.isEmpty() ? process.start() : JSON.createObjectNode();
         folder = process.folder;
         endpoints = started.path("endpoints").asText(given);
@@ -109,23 +114,38 @@ public final class DevNode {
     /** The same with another limit than ten seconds. */
     public void awaitIdle(Duration timeout) {
         sendConclusions();
-        send("/dev/idle", "", Map.of("timeoutMs", timeout.toMillis()));
+        send("/dev/idle", "", Map.of("timeoutMs", timeout.toMillis(), "allowFailures", allowsFailures));
     }
 
     /** Lets time pass for the node, which does all work that falls due. The application's own clock does not change. */
     public void skip(Duration duration) {
         sendConclusions();
-        send("/dev/skip", "", Map.of("ms", duration.toMillis()));
+        send("/dev/skip", "", Map.of("ms", duration.toMillis(), "allowFailures", allowsFailures));
+    }
+
+    /**
+     * Until the end of this test, {@link #awaitIdle} and {@link #skip} accept callbacks, runs and deliveries that keep failing.
+     * Otherwise they throw with the last error of such a call.
+     */
+    public DevNode allowFailures() {
+        allowsFailures = true;
+        return this;
     }
 
     /** Waits until the node is idle, and returns the messages that the test has sent, in order. A broker need not exist. */
     public List<SentMessage> listMessages() {
-        awaitIdle();
+        sendConclusions();
+        send("/dev/idle", "", Map.of("timeoutMs", IDLE_TIMEOUT.toMillis())); // a receiver need not exist
         return send("/dev/messages", "", null).path("messages").valueStream().map(DevNode::parseMessage).toList();
     }
 
     /** Forgets all transactions, processes and messages, empties the outbox tables, and returns to the real time. */
     public void reset() {
+        allowsFailures = false;
+        sendReset();
+    }
+
+    private void sendReset() {
         sendConclusions();
         send("/dev/reset", "", Map.of());
     }
@@ -145,12 +165,17 @@ public final class DevNode {
     synchronized void register(String resource, Database database) {
         if (!database.equals(registered.get(resource))) {
             String path = "/resource/" + Xids.encode(resource);
+            Map<String, Object> fields = describeResource(database);
+            if (fields.containsKey("address")) {
+                String address = fields.get("address").toString().replaceFirst("^localhost:", "127.0.0.1:");
+                locks.acquire("the database " + address + "/" + fields.get("database"));
+            }
             registered.remove(resource);
-            send(path, database.namespace, describeResource(database));
+            send(path, database.namespace, fields);
             if (database.hasOutbox) {
-                reset();
+                sendReset();
                 send(path + "/outbox/create", database.namespace, Map.of());
-                reset(); // the table may have the rows of an earlier run
+                sendReset(); // the table may have the rows of an earlier run
             }
             registered.put(resource, database);
         }
