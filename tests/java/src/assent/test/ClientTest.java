@@ -15,6 +15,7 @@ import assent.client.OutcomeUnknownException;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.client.TransactionState;
+import assent.client.internal.global.Xids;
 import assent.jta.AssentJta;
 import assent.test.LossyProxy.Fault;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -37,10 +38,13 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -147,6 +151,22 @@ class ClientTest {
         assertEquals(List.of("商店 é", "商店 é"), NAMESPACES);
         assertTrue(World.client("商店 é").status("订单 7/a+b").hasEnded());
         assertEquals("TXN_NOT_FOUND", assertThrows(AssentException.class, () -> World.client("商城 é").status("订单 7/a+b")).code());
+    }
+
+    @Test
+    void aTraceContextThatIsTooLongFailsNeitherItsRequestNorOthersOfItsBatch() {
+        ThreadLocal<String> state = new ThreadLocal<>();
+        String parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+        AssentClient client = AssentClient.builder(World.NODES)
+                .traceContext(() -> Map.of("traceparent", parent, "tracestate", Objects.toString(state.get(), ""))).build();
+        List<CompletableFuture<String>> orders = IntStream.range(0, 32).mapToObj(i -> CompletableFuture.supplyAsync(() -> {
+            state.set("shop=" + "x".repeat(i % 8 == 0 ? 40_000 : 8));
+            return client.postShared("/transaction/step", Map.of("xid", Xids.makeOnDemandXid(), "branch", "claim"))
+                    .path("xid").asText();
+        }, Thread::startVirtualThread)).toList();
+        for (CompletableFuture<String> order : orders) {
+            assertEquals(parent, CLIENT.get("/transaction/" + order.join()).path("traceparent").asText());
+        }
     }
 
     @Test

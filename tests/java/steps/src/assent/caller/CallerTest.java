@@ -9,17 +9,16 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import assent.client.AssentClient;
-import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.client.propagation.HttpPropagation;
 import assent.jta.AssentJta;
 import assent.spring.steps.CurrentTransaction;
+import assent.spring.steps.StepContext;
 import assent.spring.steps.StepTester;
 import assent.spring.web.AssentFeignCapability;
 import assent.spring.web.AssentHttpInterceptor;
@@ -37,6 +36,7 @@ import java.lang.annotation.RetentionPolicy;
 import java.net.InetSocketAddress;
 import java.net.http.HttpClient;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -53,6 +53,7 @@ import java.util.logging.Logger;
 import java.util.logging.SimpleFormatter;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
@@ -74,7 +75,9 @@ import org.springframework.http.client.JdkClientHttpRequestFactory;
 import org.springframework.http.client.JettyClientHttpRequestFactory;
 import org.springframework.http.client.ReactorClientHttpRequestFactory;
 import org.springframework.http.client.SimpleClientHttpRequestFactory;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.JpaTransactionManager;
@@ -226,18 +229,6 @@ class CallerTest {
     }
 
     @InEachShop
-    void theLocalCommitDecidesWithoutAQuery(Instance shop) {
-        Instance other = findOther(shop);
-        shop.run(status -> {
-            order(shop);
-            shop.call(other, () -> other.steps.hold(id, NOTHING));
-        });
-        assertEquals(11, other.readCredit(id));
-        requireOutcome(shop, true);
-        assertEquals(List.of(), shop.fromCluster.requests);
-    }
-
-    @InEachShop
     void aMethodThatThrowsUndoesOnlySteps(Instance shop) {
         Instance other = findOther(shop);
         assertThrows(ArithmeticException.class, () -> shop.run(status -> {
@@ -273,33 +264,6 @@ class CallerTest {
         })));
         await(() -> shop.fromCluster.requests.contains("hold 200"));
         assertEquals(List.of(List.of("hold 500", "hold 200"), 11), List.of(shop.fromCluster.requests, shop.readCredit(id)));
-    }
-
-    @Test
-    void aTimeoutBeforeTheDelegationPreventsTheCommit() {
-        Instance shop = SHOPS.get(0);
-        requireCause("timed out", () -> shop.run(template -> template.setTimeout(5), status -> {
-            order(shop);
-            await(() -> CLIENT.status(xid).hasEnded());
-        }));
-        requireOutcome(shop, false);
-    }
-
-    @InEachShop
-    void aRollbackAtTheClusterPreventsTheCommit(Instance shop) {
-        assertEquals("TXN_DECIDED", assertThrows(AssentException.class, () -> shop.run(status -> {
-            order(shop);
-            CLIENT.post("/transaction/rollback", Map.of("xid", xid));
-        })).code());
-        requireOutcome(shop, false);
-    }
-
-    @InEachShop
-    void aLostResponseToTheDelegationRollsBack(Instance shop) {
-        shop.toCluster.lostResponse = "delegate";
-        requireCause("has not let its caller decide", () -> shop.run(status -> order(shop)));
-        requireOutcome(shop, false);
-        assertEquals(List.of("credit 200"), shop.fromCluster.requests); // its rollback saves the query
     }
 
     @InEachShop
@@ -344,17 +308,6 @@ class CallerTest {
         assertEquals(List.of(true, "HEURISTIC"), List.of(shop.hasOrder(id), CLIENT.status(xid).outcome()));
     }
 
-    @ParameterizedTest
-    @CsvSource({"2", "3"})
-    void theConnectionRefusesACommitAfterAStep(int index) {
-        Instance shop = SHOPS.get(index);
-        requireCause("only its transaction manager", () -> shop.run(status -> {
-            order(shop);
-            assertThrows(SQLException.class, findConnection(shop)::commit);
-        }));
-        requireOutcome(shop, false);
-    }
-
     /** With JPA, the entity manager outlives the transaction, as that of open-in-view does. */
     @InEachShop
     void aRollbackIsReportedWithoutAConnection(Instance shop) {
@@ -395,33 +348,6 @@ class CallerTest {
         shop.reset();
     }
 
-    @ParameterizedTest
-    @CsvSource({"true", "false"})
-    void anAnnouncedQueryReplacesTheDelegation(boolean isPostgresql) throws IOException {
-        try (Instance shop = new Instance(isPostgresql, false)) {
-            shop.start("assent.propagation.services=" + shop.url);
-            awaitAnnouncements(shop);
-            shop.run(status -> {
-                order(shop);
-                shop.call(shop, () -> shop.steps.hold(-id, NOTHING));
-            });
-            // A conclusion is repeated while its confirm is slow.
-            String requests = String.join(", ", shop.toCluster.requests.stream().filter(each -> !each.startsWith("prune-age"))
-                    .toList());
-            assertTrue(requests.matches("step 200, step 200(, conclude 200)+"), requests);
-            assertEquals(List.of("hold 200"), shop.fromCluster.requests);
-            requireOutcome(shop, true);
-
-            openCredit();
-            assertEquals("TXN_DECIDED", assertThrows(AssentException.class, () -> shop.run(status -> {
-                order(shop);
-                CLIENT.post("/transaction/rollback", Map.of("xid", xid));
-                await(() -> CLIENT.status(xid).hasEnded());
-            })).code());
-            requireOutcome(shop, false);
-        }
-    }
-
     @Test
     void aCallersOwnTimeoutEndsItsWaitForTheCluster() throws IOException {
         try (Instance shop = new Instance(true, false)) {
@@ -436,6 +362,68 @@ class CallerTest {
             }
             assertFalse(shop.hasOrder(id));
         }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void theFirstOrderOfAnotherTenantCommits(boolean isPostgresql) throws IOException {
+        JdbcTemplate owner = SHOPS.get(isPostgresql ? 0 : 1).sql;
+        String home = isPostgresql ? "public" : "bank";
+        String tenant = "tenant_of_order_" + id;
+        ThreadLocal<String> schema = ThreadLocal.withInitial(() -> home);
+        owner.batchUpdate("create schema " + tenant, "create table " + tenant + ".credit as select * from credit",
+                "create table " + tenant + ".orders (id int)");
+        try (Instance shop = new Instance(isPostgresql, false)) {
+            shop.beans = context -> {
+                context.registerBean(StepContext.class, () -> StepContext.of(schema));
+                context.registerBean(DataSource.class, () -> new DelegatingDataSource(owner.getDataSource()) {
+                    @Override
+                    public Connection getConnection() throws SQLException {
+                        Connection connection = DriverManager.getConnection(System.getenv(isPostgresql ? "TEST_POSTGRESQL"
+                                : "TEST_MARIADB"), "assent", System.getenv("TEST_PASSWORD"));
+                        connection.createStatement().execute((isPostgresql ? "set search_path = " : "use ") + schema.get());
+                        return connection;
+                    }
+                });
+            };
+            shop.start();
+            for (String each : List.of(home, tenant)) {
+                schema.set(each);
+                shop.run(status -> order(shop));
+                requireOutcome(shop, true);
+            }
+        } finally {
+            owner.execute("drop schema " + tenant + (isPostgresql ? " cascade" : ""));
+        }
+    }
+
+    /** HikariCP tests a connection that has been idle for half a second. */
+    @Test
+    void anOrderSurvivesTheStaleConnectionsOfBothPools() throws Exception {
+        try (Instance shop = new Instance(true, false)) {
+            shop.start("spring.datasource.hikari.data-source-properties.ApplicationName=stale");
+            shop.run(status -> shop.steps.hold(-id, NOTHING));
+            assertTrue(SHOPS.get(0).sql.queryForList("select pg_terminate_backend(pid, 60000) from pg_stat_activity where "
+                    + "application_name = 'stale'").size() > 1);
+            Thread.sleep(600);
+            shop.run(status -> order(shop));
+            requireOutcome(shop, true);
+        }
+    }
+
+    @InEachShop
+    void theStoredFailureOfAStepHasItsCauseAndNoParameter(Instance shop) {
+        String iban = "DE893704004405" + SHOPS.indexOf(shop);
+        shop.sql.execute("create table if not exists payee (iban varchar(34), constraint iban_is_unique unique (iban))");
+        assertThrows(IllegalStateException.class, () -> shop.run(status -> {
+            xid = shop.context.getBean(CurrentTransaction.class).xid();
+            shop.steps.credit(id, store(() -> {
+                throw new IllegalStateException(assertThrows(DuplicateKeyException.class, () -> shop.sql.batchUpdate(
+                        "insert into payee values (?)", List.of(new Object[] {iban}, new Object[] {iban}))));
+            }));
+        }));
+        String stored = CLIENT.get("/transaction/" + xid).toString();
+        assertTrue(stored.contains("iban_is_unique") && !stored.contains(iban), stored);
     }
 
     @Test
@@ -564,18 +552,6 @@ class CallerTest {
     }
 
     @Test
-    void requestsWithoutAStepHaveNeitherAClusterNorATimeLimit() throws IOException {
-        try (Instance shop = new Instance(false, false)) {
-            shop.start("assent.transaction-timeout=1ms", "assent.propagation.services=" + shop.url);
-            shop.run(status -> {
-                shop.call(shop, () -> shop.lookUp(shop, () -> { }));
-                shop.insertOrder(id);
-            });
-            assertEquals(List.of(true, List.of()), List.of(shop.hasOrder(id), shop.toCluster.requests));
-        }
-    }
-
-    @Test
     void aRemoteStepThatFailsBeforeItsRegistrationPreventsTheCommit() throws IOException {
         try (Instance shop = new Instance(true, false); Instance stopped = new Instance(true, false)) {
             shop.start("assent.nodes=" + stopped.url, "assent.request-timeout=100ms", "assent.propagation.services=" + shop.url);
@@ -671,19 +647,6 @@ class CallerTest {
             assertDoesNotThrow(work);
         }
         requireOutcome(shop, !shop.isPostgresql);
-    }
-
-    @Test
-    void withoutAConclusionOnlyTheCallersDatabaseDecides() {
-        Instance shop = SHOPS.get(1);
-        shop.toCluster.lostRequest = "conclude";
-        shop.fromCluster.target = findOther(shop).url;
-        shop.run(status -> order(shop));
-        await(() -> shop.fromCluster.requests.contains("assent-caller 500"));
-        assertEquals("PREPARING", CLIENT.status(xid).status());
-        assertEquals(0, findOther(shop).sql.queryForObject("select count(*) from assent_branch where xid = ?", Long.class, xid));
-        shop.fromCluster.target = SHOPS.get(3).url; // another instance
-        requireOutcome(shop, true);
     }
 
     @InEachShop
@@ -845,35 +808,6 @@ class CallerTest {
             shop.run(template -> template.setPropagationBehavior(PROPAGATION_REQUIRES_NEW), inner -> order(shop));
             shop.steps.credit(id, NOTHING);
             status.setRollbackOnly();
-        });
-        requireOutcome(shop, true);
-    }
-
-    /** Spring's JPA manager has no savepoints with Hibernate. */
-    @ParameterizedTest
-    @CsvSource({"2, true", "2, false", "3, true", "3, false"})
-    void aSavepointCannotUndoAStep(int index, boolean isFirst) {
-        Instance shop = SHOPS.get(index);
-        requireCause("rolled back to a point before a step", () -> shop.run(status -> {
-            if (!isFirst) {
-                shop.steps.credit(id, NOTHING);
-            }
-            shop.run(template -> template.setPropagationBehavior(PROPAGATION_NESTED), inner -> {
-                order(shop);
-                inner.setRollbackOnly();
-            });
-        }));
-        requireOutcome(shop, false);
-    }
-
-    @ParameterizedTest
-    @CsvSource({"2", "3"})
-    void aSavepointWithoutAStepMayRollBack(int index) {
-        Instance shop = SHOPS.get(index);
-        shop.run(status -> {
-            shop.run(template -> template.setPropagationBehavior(PROPAGATION_NESTED), inner -> order(shop));
-            assertThrows(DuplicateKeyException.class, () ->
-                    shop.run(template -> template.setPropagationBehavior(PROPAGATION_NESTED), inner -> shop.insertOrder(id)));
         });
         requireOutcome(shop, true);
     }

@@ -10,7 +10,9 @@ import java.time.Duration;
 import java.util.Objects;
 import java.util.function.Consumer;
 import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ApplicationContextInitializer;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.TransactionStatus;
@@ -30,6 +32,8 @@ final class Instance implements AutoCloseable {
     final boolean isPostgresql;
     final boolean hasJpa;
     final String url = "http://127.0.0.1:" + Service.findFreePort();
+    /** Adds further beans at the start. */
+    ApplicationContextInitializer<GenericApplicationContext> beans = context -> { };
     ConfigurableApplicationContext context;
     AbstractPlatformTransactionManager manager;
     JdbcTemplate sql;
@@ -50,7 +54,7 @@ final class Instance implements AutoCloseable {
                 "spring.datasource.hikari.minimum-idle=1", "assent.propagation.key=" + "k".repeat(32),
                 "assent.propagation.join=true", "assent.outbox-resource=" + (isPostgresql ? "bank-a" : "bank-b"),
                 "spring.data.jpa.repositories.enabled=false", hasJpa ? "spring.jpa.hibernate.ddl-auto=update" : WITHOUT_JPA,
-                "logging.level.root=off").properties(properties).run();
+                "logging.level.root=off").properties(properties).initializers(beans).run();
         manager = context.getBean(AbstractPlatformTransactionManager.class);
         sql = context.getBean(JdbcTemplate.class);
         steps = context.getBean(Store.Steps.class);

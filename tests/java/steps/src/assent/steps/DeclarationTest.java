@@ -17,6 +17,7 @@ import assent.spring.steps.TccStep;
 import java.lang.reflect.Proxy;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
@@ -272,6 +273,18 @@ class DeclarationTest {
         }
     }
 
+    record Basket(String owner, Map<String, Optional<Runnable>> extras) {
+    }
+
+    static class UnreadableField {
+        @SagaStep(compensate = "undo")
+        public void pay(Basket basket) {
+        }
+
+        void undo(Basket basket) {
+        }
+    }
+
     static class Renamed {
         @SagaStep(name = "remove", compensate = "give")
         public void take(long count) {
@@ -352,6 +365,7 @@ class DeclarationTest {
                 refuse("the propagation of take()", add(Separate.class)),
                 refuse("must take the result or a CurrentStep", add(Blind.class)),
                 refuse("no java.lang.Runnable can be read", add(Unreadable.class)),
+                refuse("its parameter basket is stored as JSON, but no java.", add(UnreadableField.class)),
                 refuse("must be a singleton", c -> c.registerBean(Base.class, definition -> definition.setScope("prototype"))),
                 refuse("behind a proxy", c -> c.registerBean(Shop.Declared.class, () -> (Shop.Declared) Proxy.newProxyInstance(
                         Shop.class.getClassLoader(), new Class<?>[] {Shop.Declared.class}, (self, method, args) -> 0))),

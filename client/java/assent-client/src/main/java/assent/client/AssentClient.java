@@ -1,6 +1,8 @@
 package assent.client;
 
 import assent.client.internal.OpenTelemetryContext;
+import assent.client.internal.RequestObserver;
+import assent.client.internal.TraceHeaders;
 import assent.client.internal.global.Invitation;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
@@ -82,7 +84,7 @@ public final class AssentClient {
     }
 
     Map<String, String> getTraceContext() {
-        return trace.get();
+        return TraceHeaders.keepValid(trace.get());
     }
 
     /** {@code nodes} is a comma-separated list of {@code host:port} or {@code https://host:port}. */
@@ -113,6 +115,11 @@ public final class AssentClient {
     /** Not part of the API. Until a node has responded, a request fails at once, with this advice, if none is listening. */
     public void adviseOnAbsence(String advice) {
         transport.location.absenceAdvice = advice;
+    }
+
+    /** Not part of the API. It also observes the clients that are derived from this one. */
+    public void observeRequests(RequestObserver observer) {
+        transport.location.observer = observer;
     }
 
     /** The namespace; empty for the default one. */
@@ -241,8 +248,9 @@ public final class AssentClient {
 
     /** Not part of the API. Like {@link #post(String, Map)}, but concurrent requests may share a batch. */
     public JsonNode postShared(String path, Map<String, ?> fields) {
-        return transport.location.queue.send(transport, transport.describeWork("POST", path, Json.write(fields),
-                UUID.randomUUID().toString(), false, (String) fields.get("xid")), getTraceContext());
+        Transport.Work work = transport.describeWork("POST", path, Json.write(fields), UUID.randomUUID().toString(), false,
+                (String) fields.get("xid"));
+        return transport.measure(work, () -> transport.location.queue.send(transport, work, getTraceContext()));
     }
 
     /** Not part of the API. Posts an idempotent request in the background, and repeats it for up to a minute. */

@@ -35,7 +35,7 @@ public class AssentException extends RuntimeException {
 
     /** The one error for nodes that are older than the library. */
     static AssentException refuseOldNodes(String finding) {
-        return new AssentException("UPGRADE_PENDING", finding + "; upgrade the nodes first: this library needs feature level 30",
+        return new AssentException("UPGRADE_PENDING", finding + "; upgrade the nodes first: this library needs feature level 31",
                 null);
     }
 }

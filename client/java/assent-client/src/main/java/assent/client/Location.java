@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.RequestObserver;
 import java.lang.System.Logger.Level;
 import java.net.URI;
 import java.util.List;
@@ -17,6 +18,8 @@ final class Location {
     volatile int moves;
     /** Null unless the client is part of a test, which does not wait for a node to start. */
     volatile String absenceAdvice;
+    /** Null unless the application has meters. */
+    volatile RequestObserver observer;
 
     Location(Membership membership) {
         this.membership = membership;

@@ -17,7 +17,6 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
-import java.util.regex.Pattern;
 
 /**
  * Sends messages from inside the open transactions of a registered database, as rows of its outbox table. It is thread-safe.
@@ -34,8 +33,6 @@ public final class OutboxWriter {
             "NO_SPACE", "PROTOCOL", "NAMESPACE_CLOSED", "NAMESPACE_MOVED");
     private static final String DISCARDED = "";
     private static final Set<String> NO_TABLE_STATES = Set.of("42P01", "3F000", "42S02");
-    private static final Pattern TRACEPARENT = Pattern.compile("00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}");
-    private static final Pattern TRACESTATE = Pattern.compile("[ -~]{1,512}");
 
     private final AssentClient client;
     private final String resource;
@@ -204,13 +201,8 @@ public final class OutboxWriter {
 
     private String insert(Connection connection, OutboxTable target, OutboxMessage message, String parent, String branch)
             throws SQLException {
-        Map<String, String> trace = client.getTraceContext();
-        String state = trace.getOrDefault("tracestate", "");
-        Map<String, String> options = !TRACEPARENT.matcher(trace.getOrDefault("traceparent", "")).matches() ? Map.of()
-                : TRACESTATE.matcher(state).matches() ? Map.of("traceparent", trace.get("traceparent"), "tracestate", state)
-                : Map.of("traceparent", trace.get("traceparent"));
         try {
-            return target.insert(connection, message, options, client.senderKeys, parent, branch);
+            return target.insert(connection, message, client.getTraceContext(), client.senderKeys, parent, branch);
         } catch (SQLException e) {
             table = null; // it may have been dropped
             if (NO_TABLE_STATES.contains(String.valueOf(e.getSQLState()))) {
@@ -257,7 +249,7 @@ public final class OutboxWriter {
             if (recorded != null && recorded.resource().equals(resource)) {
                 return recorded;
             }
-            created = post(client, resource, "create");
+            created = post(client.failFast(Long.MAX_VALUE), resource, "create");
         }
         String name = created.required("table").asText();
         String prefix = created.required("xidPrefix").asText();

@@ -94,7 +94,7 @@ final class RequestQueue {
         member.attempt.thenAccept(attempt -> {
             Runnable finish = () -> {
                 try {
-                    transport.resume(work, attempt);
+                    transport.measure(work, () -> transport.resume(work, attempt));
                 } catch (AssentException e) {
                     LOG.log(Level.DEBUG, "Cannot report the end of " + work.xid(), e);
                 } finally {

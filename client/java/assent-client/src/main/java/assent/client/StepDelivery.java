@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.Guard.Verdict;
+import assent.client.internal.ErrorTexts;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -131,7 +132,7 @@ final class StepDelivery {
     /** Reports the failure of this delivery. True unless the cluster says that nothing waits for the message. */
     private boolean isAwaited(AssentClient client, Exception failure) {
         try {
-            client.postAcknowledgement(call, "error", "error", formatReason(failure.toString()));
+            client.postAcknowledgement(call, "error", "error", formatReason(ErrorTexts.describeWithClass(failure)));
             return true;
         } catch (AssentException e) {
             return !NOT_AWAITED.contains(e.code());

@@ -5,6 +5,7 @@ import assent.client.Connections.Response;
 import assent.client.Membership.NotYet;
 import assent.client.Membership.Target;
 import assent.client.RequestQueue.Attempt;
+import assent.client.internal.RequestObserver;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -19,6 +20,8 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.IntStream;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLHandshakeException;
@@ -36,6 +39,9 @@ final class Transport {
     private static final long PROBE_MS = 1000;
     /** The moves of its namespace that one request follows. */
     private static final int MOVES_MAX = 8;
+    /** The fixed beginning of a path, and the slash before a part that may be an xid or a name. */
+    private static final Pattern ROUTE = Pattern.compile("(/[a-z]+(?:/(?:step|delegate|conclude|begin|branch|commit|rollback"
+            + "|finished|status|acknowledge|saga|message|start|signal|cancel|advance|probe|prune-age)(?=[/?]|$))?)(/)?");
 
     final Location location;
     private final List<URI> nodes;
@@ -131,7 +137,29 @@ final class Transport {
 
     /** Returns the response's {@code data}. {@code body}, {@code key} and {@code xid} may be null. */
     JsonNode send(String method, String path, byte[] body, String key, boolean isCallersKey, String xid) {
-        return locate().send(describeWork(method, path, body, key, isCallersKey, xid), 0, false, null);
+        Work work = describeWork(method, path, body, key, isCallersKey, xid);
+        return measure(work, () -> locate().send(work, 0, false, null));
+    }
+
+    /** Runs {@code rest}, which ends the request, and reports that to the observer. */
+    JsonNode measure(Work work, Supplier<JsonNode> rest) {
+        RequestObserver observer = location.observer;
+        String outcome = "OK";
+        try {
+            return rest.get();
+        } catch (RuntimeException e) {
+            outcome = e instanceof AssentException failure ? failure.code() : "INVALID";
+            throw e;
+        } finally {
+            if (observer != null) {
+                observer.recordRequest(nameRoute(work.path), outcome, System.nanoTime() - work.deadline + timeout.toNanos());
+            }
+        }
+    }
+
+    private static String nameRoute(String path) {
+        Matcher route = ROUTE.matcher(path);
+        return !route.lookingAt() ? "/*" : route.group(1) + (route.group(2) != null ? "/*" : "");
     }
 
     record Work(String method, String path, byte[] body, String key, boolean isCallersKey, String xid, long deadline) {

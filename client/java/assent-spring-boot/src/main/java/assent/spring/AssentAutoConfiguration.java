@@ -5,6 +5,7 @@ import assent.client.internal.global.Engine;
 import assent.spring.health.HealthConfiguration;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.MicrometerContext;
+import assent.spring.internal.MicrometerMeters;
 import assent.spring.internal.boot.AssentProperties;
 import assent.spring.internal.boot.FirstMigration;
 import assent.spring.internal.pools.ForeignPools;
@@ -16,6 +17,7 @@ import assent.spring.web.SpringInternals;
 import java.nio.file.Path;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -24,6 +26,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
 import org.springframework.context.annotation.ConditionContext;
 import org.springframework.context.annotation.Conditional;
+import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.ImportSelector;
 import org.springframework.context.annotation.Lazy;
@@ -108,6 +111,15 @@ public class AssentAutoConfiguration {
         Assert.state(beans.getBeanNamesForType(Engine.class, true, false).length == 1,
                 "the application has an AssentJta bean, so set assent.jta=true");
         return new LocalEngine(client, AssentProperties.bind(environment).transactionTimeout());
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = "io.micrometer.core.instrument.binder.MeterBinder")
+    static class Metrics {
+        @Bean
+        MicrometerMeters assentMeters(ObjectProvider<AssentClient> clients) {
+            return new MicrometerMeters(clients);
+        }
     }
 
     static final class UsesJta implements Condition {

@@ -45,7 +45,7 @@ public final class Comparison {
                     .filter(Objects::nonNull).findFirst().orElse(null);
         } else if (value instanceof Collection<?> elements && copy instanceof Collection<?> others) {
             return compareElements(elements, others);
-        } else if (value instanceof JsonNode || value instanceof StringBuilder || value instanceof StringBuffer) {
+        } else if (isJsonTree(value) || value instanceof StringBuilder || value instanceof StringBuffer) {
             return value.toString().equals(copy.toString()) ? null : " changes";
         } else if (value.getClass() != copy.getClass()) {
             return " changes from " + value.getClass().getName() + " to " + copy.getClass().getName();
@@ -59,6 +59,11 @@ public final class Comparison {
             return Objects.deepEquals(value, copy) ? null : " changes";
         }
         return open.get(value) == copy ? null : compareFields(value, copy);
+    }
+
+    /** Of Jackson 2 or 3. The classes of its numbers depend on their size. */
+    private static boolean isJsonTree(Object value) {
+        return value instanceof JsonNode || value.getClass().getPackageName().equals("tools.jackson.databind.node");
     }
 
     private String compareElements(Collection<?> elements, Collection<?> others) {

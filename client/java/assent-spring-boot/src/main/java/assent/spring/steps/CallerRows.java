@@ -75,8 +75,9 @@ record CallerRows(StepRunner runner) {
         String xid = decision.transaction.toString();
         try {
             StepDatabases.Database database = runner.databases.prepareSource(source, false);
-            runner.databases.recordCluster(source, database, decision.transaction.cluster()::limitClient);
             boolean isUsual = decision.isAnnounced() || isUsual(database, source, connection);
+            database = isUsual ? database : runner.databases.prepareTenant(source, connection, payload.path("context"));
+            runner.databases.recordCluster(source, database, decision.transaction.cluster()::limitClient);
             if (!decision.isAnnounced()) {
                 describeDatabase(payload, source, String.valueOf(connection.getCatalog()),
                         isUsual ? database.identity() : StepDatabases.findOrCreateIdentity(connection));

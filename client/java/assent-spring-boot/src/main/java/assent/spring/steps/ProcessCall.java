@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.ErrorTexts;
 import assent.client.internal.global.CallerQuery;
 import assent.client.internal.global.FailedStep;
 import com.fasterxml.jackson.core.json.JsonWriteFeature;
@@ -20,7 +21,6 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -30,7 +30,6 @@ import org.springframework.util.Assert;
 final class ProcessCall extends LocalDecision {
     /** The member of a query's payload which says that the row has a result. */
     static final String HAS_RESULT = "hasResult";
-    private static final int CAUSES_MAX = 100;
     /** MySQL's driver replaces the characters that its connection lacks. */
     private static final ObjectWriter ASCII = new JsonMapper().writer().with(JsonWriteFeature.ESCAPE_NON_ASCII);
 
@@ -180,13 +179,10 @@ final class ProcessCall extends LocalDecision {
 
     /** The error or its cause that is a refusal, or null. */
     static Throwable findRefusal(Throwable error) {
-        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX)
-                .filter(Guard.Refusal.class::isInstance).findFirst().orElse(null);
+        return ErrorTexts.listCauses(error).stream().filter(Guard.Refusal.class::isInstance).findFirst().orElse(null);
     }
 
     static String describeError(Throwable error) {
-        Throwable cause = Objects.requireNonNullElse(findRefusal(error), error);
-        String message = cause.getMessage();
-        return FailedStep.limitMessage(message == null || message.isBlank() ? cause.getClass().getName() : message);
+        return FailedStep.limitMessage(ErrorTexts.describe(Objects.requireNonNullElse(findRefusal(error), error)));
     }
 }

@@ -50,7 +50,8 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
             Overwrites overwrites = new Overwrites();
             for (int attempt = 1;; attempt++) {
                 try {
-                    return runGuarded(step, call, payload, body.path("result"), database, overwrites);
+                    return (Outcome) runner.measure(() -> runGuarded(step, call, payload, body.path("result"), database,
+                            overwrites), StepRunner.STEP_METER, "name", step.method.name, "op", call.op());
                 } catch (RuntimeException e) {
                     if (!overwrites.isStale || attempt == STALE_ATTEMPTS) {
                         throw e;

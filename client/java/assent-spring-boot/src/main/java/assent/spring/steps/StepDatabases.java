@@ -8,6 +8,7 @@ import assent.client.internal.global.Engine;
 import assent.client.internal.global.EnginePool;
 import assent.spring.internal.DescribedDataSource;
 import assent.spring.internal.pools.SparePools;
+import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.security.SecureRandom;
 import java.sql.Connection;
@@ -15,6 +16,7 @@ import java.sql.DatabaseMetaData;
 import java.sql.PreparedStatement;
 import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -40,7 +42,7 @@ final class StepDatabases {
     private final Engine engine;
     /** Null with JTA. */
     private final LocalEngine local;
-    /** The databases that are known to have the guard's table, by resource or, without JTA, by data source. */
+    /** The databases that are known to have the guard's table, by resource or, without JTA, by data source and tenant. */
     private final Map<Object, Database> ready = new ConcurrentHashMap<>();
     /** By the identities of those that have this cluster's row: how often the namespace had moved by then. */
     private final Map<String, Integer> recorded = new ConcurrentHashMap<>();
@@ -106,6 +108,17 @@ final class StepDatabases {
         if (database == null || looksAgain) {
             database = runApart(() -> createRows("", source, source));
             ready.put(source, database);
+        }
+        return database;
+    }
+
+    /** The first order of a tenant may find neither the table nor its rows. {@code connection} is that of the order. */
+    Database prepareTenant(DataSource source, Connection connection, JsonNode context) throws SQLException {
+        List<Object> tenant = Arrays.asList(source, connection.getMetaData().getURL(), connection.getCatalog(), context);
+        Database database = ready.get(tenant);
+        if (database == null) {
+            database = runApart(() -> createRows("", source, source));
+            ready.put(tenant, database);
         }
         return database;
     }

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.internal.ErrorTexts;
 import assent.client.internal.global.CallerQuery;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
@@ -16,7 +17,6 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
-import org.springframework.core.NestedExceptionUtils;
 
 /** Not part of the API. Verifies the cluster's callbacks and responds to them, for any HTTP server. */
 public final class StepEndpoint {
@@ -86,8 +86,7 @@ public final class StepEndpoint {
             StepRunner.LOG.log(Level.ERROR, "The " + request.findHeader("Assent-Op") + " of the "
                     + (name.equals(Processes.NAME) ? "process" : "step " + name) + " has failed in transaction "
                     + request.findHeader("Assent-Xid") + ", and the cluster will repeat it", e);
-            Throwable cause = NestedExceptionUtils.getMostSpecificCause(e);
-            String text = cause == e || e instanceof IllegalArgumentException ? e.toString() : e + "; caused by " + cause;
+            String text = ErrorTexts.describeWithClass(e);
             return new Response(500, text.substring(0, Math.min(text.length(), ERROR_CHARACTERS_MAX)));
         }
     }

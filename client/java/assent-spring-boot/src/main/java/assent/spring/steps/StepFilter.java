@@ -10,6 +10,7 @@ import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import org.springframework.core.Ordered;
+import org.springframework.web.filter.ServerHttpObservationFilter;
 
 /** Serves the cluster's callbacks. Their signature replaces the application's login, CSRF check and required paths. */
 final class StepFilter implements Filter, Ordered {
@@ -34,6 +35,8 @@ final class StepFilter implements Filter, Ordered {
             chain.doFilter(given, output);
             return;
         }
+        ServerHttpObservationFilter.findObservationContext(request)
+                .ifPresent(observation -> observation.setPathPattern(StepRunner.PATH + "{name}"));
         StepEndpoint.Response response = endpoint.handle(path.substring(prefix.length()),
                 new StepEndpoint.Request(request.getMethod(), path, request::getHeader, request.getInputStream()));
         byte[] body = response.body().getBytes(StandardCharsets.UTF_8);

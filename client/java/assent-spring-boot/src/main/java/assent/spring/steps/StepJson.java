@@ -2,59 +2,37 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.spring.internal.Comparison;
-import com.fasterxml.jackson.annotation.JsonAutoDetect;
-import com.fasterxml.jackson.annotation.PropertyAccessor;
-import com.fasterxml.jackson.core.JsonProcessingException;
+import assent.spring.internal.json.ValueMapper;
 import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JavaType;
-import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.MapperFeature;
-import com.fasterxml.jackson.databind.Module;
-import com.fasterxml.jackson.databind.SerializationFeature;
 import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
-import com.fasterxml.jackson.databind.deser.AbstractDeserializer;
-import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
-import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.json.JsonMapper;
-import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.lang.reflect.Type;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.HashSet;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import org.springframework.util.ClassUtils;
 
 /** The values of steps and processes as JSON. One that a callback would not get back as it is causes an exception. */
 final class StepJson {
     private static final int VALUE_BYTES_MAX = 64 << 10;
 
-    private final JsonMapper mapper;
-    private final HiddenSets hiddenSets;
+    /** For the documents around the values. No number passes through a double. */
+    private final JsonMapper mapper = JsonMapper.builder().enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS)
+            .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES).build();
+    private final ValueMapper values;
 
-    /** The application's own mapper is not used, because its settings serve its API and may change with that. */
-    StepJson(List<Module> modules) {
-        mapper = JsonMapper.builder().findAndAddModules().addModule(new Timestamps())
-                .addModule(new SimpleModule("ordered sets").addAbstractTypeMapping(Set.class, LinkedHashSet.class))
-                .addModules(modules)
-                .visibility(PropertyAccessor.FIELD, JsonAutoDetect.Visibility.ANY)
-                .enable(MapperFeature.REQUIRE_SETTERS_FOR_GETTERS, MapperFeature.PROPAGATE_TRANSIENT_MARKER)
-                .disable(MapperFeature.ALLOW_COERCION_OF_SCALARS)
-                .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS, DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
-                .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT, DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE)
-                .enable(SerializationFeature.WRITE_DATES_WITH_ZONE_ID)
-                .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS, SerializationFeature.FAIL_ON_EMPTY_BEANS)
-                .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
-                .build();
-        hiddenSets = new HiddenSets(mapper);
+    StepJson(ValueMapper values) {
+        this.values = values;
     }
 
     ObjectNode createObject() {
@@ -76,22 +54,11 @@ final class StepJson {
     }
 
     void checkType(String what, Type declared, Function<String, RuntimeException> refusal) {
-        JavaType type = mapper.constructType(declared);
-        String cause = "it is abstract, or has no constructor that Jackson can use";
         try {
-            JsonDeserializer<Object> reader = ((DefaultDeserializationContext) mapper.getDeserializationContext())
-                    .createDummyInstance(mapper.getDeserializationConfig()).findRootValueDeserializer(type);
-            if (!(reader instanceof AbstractDeserializer)
-                    && !(reader instanceof BeanDeserializerBase bean && !bean.getValueInstantiator().canInstantiate())) {
-                if (type.isContainerType()) {
-                    checkType(what, type.getContentType(), refusal);
-                }
-                return;
-            }
-        } catch (JsonProcessingException e) {
-            cause = e.getOriginalMessage();
+            values.checkReadable(declared);
+        } catch (IOException e) {
+            throw refusal.apply(what + " is stored as JSON, but " + e.getMessage());
         }
-        throw refusal.apply(what + " is stored as JSON, from which no " + type.toCanonical() + " can be read: " + cause);
     }
 
     /** Returns the beginning of a payload. {@code visitor} gets each part of the arguments. */
@@ -175,15 +142,17 @@ final class StepJson {
         return part + " of the step " + step.name;
     }
 
-    /** {@code sets} gets the pointers of the {@link HiddenSets}. */
+    /** {@code sets} gets the pointers of the sets that are declared as {@code Collection}. */
     private JsonNode encode(String what, Type type, Object value, Consumer<Object> visitor, Consumer<String> sets) {
         JsonNode encoded;
         ArrayNode pointers = mapper.createArrayNode();
-        ByteArrayOutputStream text = new ByteArrayOutputStream();
-        try (HiddenSets.Generator generator = new HiddenSets.Generator(mapper.createGenerator(text))) {
-            mapper.writerFor(mapper.constructType(type)).writeValue(generator, value);
-            encoded = parse(text.toByteArray());
-            hiddenSets.selectPointers(type, encoded, generator.pointers).forEach(sets.andThen(pointers::add));
+        try {
+            Set<String> all = new HashSet<>();
+            encoded = parse(values.write(type, value, all::add));
+            List<String> hidden = new ArrayList<>();
+            if (!all.isEmpty() && readWithSets(type, encoded, each -> all.contains(each) && hidden.add(each)) != null) {
+                hidden.forEach(sets.andThen(pointers::add));
+            }
         } catch (IOException e) {
             throw new IllegalArgumentException("cannot write the " + what + " as JSON: " + e.getMessage(), e);
         }
@@ -200,16 +169,24 @@ final class StepJson {
     private Object restore(String what, Type type, JsonNode stored, JsonNode sets) {
         Set<String> pointers = new HashSet<>();
         sets.forEach(pointer -> pointers.add(pointer.asText()));
-        Object value = pointers.isEmpty() ? null : hiddenSets.read(type, stored, pointers::contains);
+        Object value = pointers.isEmpty() ? null : readWithSets(type, stored, pointers::contains);
         return value != null ? value : decode(what, type, stored);
+    }
+
+    /** Null if the value's class accepts only a list at one of those pointers. */
+    private Object readWithSets(Type type, JsonNode stored, Predicate<String> isSet) {
+        try {
+            return values.read(type, stored.toString(), isSet);
+        } catch (IOException | RuntimeException e) {
+            return null;
+        }
     }
 
     private Object decode(String what, Type type, JsonNode stored) {
         try {
-            return mapper.readerFor(mapper.constructType(type)).readValue(stored);
+            return values.read(type, stored.toString(), null);
         } catch (IOException e) {
-            throw new IllegalArgumentException("cannot read the " + what + " from JSON: "
-                    + (e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.getMessage())
+            throw new IllegalArgumentException("cannot read the " + what + " from JSON: " + e.getMessage()
                     + (stored.toString().contains("$$_hibernate") ? ". It has a lazy entity: use its id instead" : ""), e);
         }
     }

@@ -8,8 +8,11 @@ import assent.client.StepRow;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.StepTransactions;
+import assent.client.internal.jdbc.ServerWrites;
 import assent.spring.internal.BootClasses;
+import assent.spring.internal.Meters;
 import assent.spring.internal.jpa.EntityChecks;
+import assent.spring.internal.json.ValueMapper;
 import assent.spring.internal.proxies.Execution;
 import assent.spring.internal.proxies.PlainCalls;
 import assent.spring.web.ErrorResponses;
@@ -31,11 +34,13 @@ import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
+import org.springframework.util.StringUtils;
 
 /** Runs a call of a step: it registers the step, and then commits the method's work with its guard row. */
 final class StepRunner implements SmartInitializingSingleton {
     static final System.Logger LOG = System.getLogger("assent.spring");
     static final String PATH = "/assent/steps/";
+    static final String STEP_METER = "assent.steps";
     private static final int RESULT_BYTES_MAX = 64 << 10;
     private static final String EXECUTION = Execution.class.getName();
     private static final PlainCalls PLAIN_CALLS = new PlainCalls(StepMethod::findAnnotated, StepScope.class);
@@ -50,6 +55,7 @@ final class StepRunner implements SmartInitializingSingleton {
     final StepScope scope;
     final CallerRows callerRows;
     final StepJson json;
+    final Meters meters;
     final StepSettings settings;
     final Reachability reachability;
 
@@ -73,7 +79,8 @@ final class StepRunner implements SmartInitializingSingleton {
         this.databases = new StepDatabases(engine);
         this.entities = EntityChecks.create(engine, settings.beans);
         this.scope = new StepScope(engine, transactions, databases, entities, engine.isXa() ? settings.findManager() : null);
-        this.json = new StepJson(settings.listModules());
+        this.json = new StepJson(ValueMapper.create(settings.beans));
+        this.meters = settings.beans.getBeanProvider(Meters.class).getIfAvailable(() -> Meters.NONE);
         engine.setCallerCheck(PLAIN_CALLS::explain);
         if (engine instanceof LocalEngine local) {
             local.watchManagers(settings.beans, callerRows);
@@ -113,7 +120,30 @@ final class StepRunner implements SmartInitializingSingleton {
         }
     }
 
+    /** Records the time of work that may throw, with its {@code outcome} as a further tag. */
+    Object measure(ServerWrites.Execution work, String meter, String... tags) throws Throwable {
+        long start = System.nanoTime();
+        String outcome = "success";
+        try {
+            return work.run();
+        } catch (Throwable e) {
+            outcome = ProcessCall.findRefusal(e) != null ? "refusal" : "failure";
+            throw e;
+        } finally {
+            meters.recordTime(meter, System.nanoTime() - start,
+                    StringUtils.concatenateStringArrays(tags, new String[] {"outcome", outcome}));
+        }
+    }
+
     Object runStep(BoundStep step, MethodInvocation call) throws Throwable {
+        try {
+            return measure(() -> attemptStep(step, call), STEP_METER, "name", step.method.name, "op", "step");
+        } catch (ErrorResult e) {
+            return e.result;
+        }
+    }
+
+    private Object attemptStep(BoundStep step, MethodInvocation call) throws Throwable {
         StepMethod method = step.method;
         StepTransactions.Attempt attempt = transactions.begin(method.name);
         try {
@@ -132,9 +162,6 @@ final class StepRunner implements SmartInitializingSingleton {
         } catch (Throwable e) {
             if (attempt != null) {
                 attempt.fail(describeFailure(e), e);
-            }
-            if (e instanceof ErrorResult error) {
-                return error.result;
             }
             throw e;
         }

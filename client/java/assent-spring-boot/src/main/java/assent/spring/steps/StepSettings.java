@@ -5,7 +5,6 @@ import assent.spring.internal.BootClasses;
 import assent.spring.internal.LocalManagers;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.Module;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.List;
 import java.util.Map;
@@ -99,10 +98,6 @@ final class StepSettings {
 
     void clearContexts() {
         contexts.obtain().values().forEach(context -> context.setter().accept(null));
-    }
-
-    List<Module> listModules() {
-        return beans.getBeanProvider(Module.class).orderedStream().toList();
     }
 
     PlatformTransactionManager findManager() {

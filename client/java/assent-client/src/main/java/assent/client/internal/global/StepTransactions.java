@@ -3,6 +3,7 @@ package assent.client.internal.global;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.ErrorTexts;
 import assent.client.internal.Hmac;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.nio.charset.StandardCharsets;
@@ -12,7 +13,6 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 
 /** Not part of the API. Connects declared steps to global transactions; see docs/reference/core-protocol.md. */
@@ -144,8 +144,7 @@ public final class StepTransactions {
         /** The calling application learns of {@code detail}, and operators of the message of {@code cause}. */
         public void fail(String detail, Throwable cause) {
             if (owner != null) {
-                cluster.children().recordFailedStep(
-                        new FailedStep(branch, Objects.requireNonNullElse(cause.getMessage(), cause.getClass().getName())));
+                cluster.children().recordFailedStep(new FailedStep(branch, ErrorTexts.describe(cause)));
             }
             transaction.markForRollback(new AssentException("CONFLICT", "the step " + step + " has failed" + detail, cause));
         }

@@ -1,4 +1,4 @@
-package assent.spring.steps;
+package assent.spring.internal.json;
 
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
