@@ -91,7 +91,7 @@ def a_trace_context_that_is_too_long_is_dropped(shop, id):
         assert len(request.headers.get("tracestate", "")) <= 512 and state.encode() not in request.body, request
 
 
-@add_to(ALONE, when=lambda shop: shop.label.startswith("go"), in_stacks=False)
+@add_to(ALONE, when=lambda shop: shop.label.startswith(("go", "java")), in_stacks=False)
 def a_caller_returns_at_its_deadline_while_the_cluster_hangs(shop, _):
     """Each wait for the cluster would last five seconds or more.  A stalled machine delays only some of the orders."""
     def is_prompt():

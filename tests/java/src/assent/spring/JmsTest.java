@@ -179,7 +179,7 @@ class JmsTest {
             World.add(jta.dataSource("bank-a", World.xa(World.POSTGRESQL), 1), account, 1);
             AssentPropagation.Call call = propagation.beginCall("POST", URI.create("http://shop/orders"));
             Transaction caller = jta.suspend();
-            AssentPropagation.Joined request = propagation.join(call.header(), "POST", List.of("/orders"));
+            AssentPropagation.Joined request = propagation.join(call.headers()::get, "POST", List.of("/orders"));
             String nested = jta.getTransactionKey();
             joined.convertAndSend(queue, "order");
             request.vote();

@@ -492,7 +492,7 @@ class ScopeTest {
         jta.begin();
         AssentPropagation.Call call = propagation.beginCall("GET", URI.create("http://service/"));
         Transaction caller = jta.suspend();
-        AssentPropagation.Joined joined = propagation.join(call.header(), "GET", List.of("/"));
+        AssentPropagation.Joined joined = propagation.join(call.headers()::get, "GET", List.of("/"));
         TransactionSynchronizationManager.initSynchronization();
         TransactionSynchronizationManager.setActualTransactionActive(true);
         try {

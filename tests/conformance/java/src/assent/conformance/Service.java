@@ -1,5 +1,7 @@
 package assent.conformance;
 
+import static com.fasterxml.jackson.databind.DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES;
+
 import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
@@ -46,6 +48,7 @@ import org.springframework.web.client.RestClient;
 @RestController
 class Service {
     private static final System.Logger LOG = System.getLogger("service");
+    private static final JsonMapper JSON = JsonMapper.builder().disable(FAIL_ON_UNKNOWN_PROPERTIES).build();
 
     private final Journal journal;
     private final JdbcTemplate sql;
@@ -97,9 +100,9 @@ class Service {
     @PostMapping("/order")
     Map<String, String> order(@RequestBody JsonNode order) {
         Map<String, String> response = new HashMap<>(Map.of("outcome", "committed"));
-        TransactionTemplate timed = new TransactionTemplate(transaction.getTransactionManager());
-        if (order.has("timeoutMs")) {
-            timed.setTimeout(Math.ceilDiv(order.get("timeoutMs").asInt(), 1000));
+        TransactionTemplate timed = createTemplate(TransactionDefinition.PROPAGATION_REQUIRED);
+        if (order.has("timeoutMs") || order.has("deadlineMs")) {
+            timed.setTimeout(Math.ceilDiv(order.path("deadlineMs").asInt(order.path("timeoutMs").asInt()), 1000));
         }
         try {
             timed.executeWithoutResult(status -> {
@@ -153,7 +156,7 @@ class Service {
 
     @PostMapping("/receive")
     ResponseEntity<Void> receive(HttpServletRequest request, @RequestBody byte[] body) throws IOException, SQLException {
-        JsonNode payload = new JsonMapper().readTree(body);
+        JsonNode payload = JSON.readTree(body);
         String target = request.getRequestURI() + (request.getQueryString() == null ? "" : "?" + request.getQueryString());
         return ResponseEntity.status(receiver.handle("POST", target, request::getHeader, body, (connection, call) -> {
             boolean undoes = call.op().equals("compensate");
@@ -189,24 +192,21 @@ class Service {
 
     private void runAction(JsonNode action) {
         String url = action.path("url").asText();
-        Entry entry = new Entry(action.path("id").asText(), action.path("send").textValue(), action.path("hook").textValue(),
-                action.path("fail").asBoolean());
         switch (action.path("do").asText()) {
-            case "book" -> journal.book(entry);
-            case "hold" -> journal.hold(entry);
-            case "charge" -> journal.charge(entry);
-            case "call" -> http.post().uri(URI.create(url)).body(action).headers(headers -> {
-                if (action.hasNonNull("key")) {
-                    headers.set("Idempotency-Key", action.get("key").asText());
+            case "book", "hold", "charge" -> runStep(action);
+            case "note" -> journal.note(new Journal.Note(action.path("id").asText()));
+            case "nested" -> describeSaga(action.path("steps")).option("parent", current.xid()).submit(Duration.ZERO);
+            case "call" -> {
+                if (action.path("outside").asBoolean()) {
+                    createTemplate(TransactionDefinition.PROPAGATION_NOT_SUPPORTED).executeWithoutResult(status -> call(action));
+                } else {
+                    call(action);
                 }
-            }).retrieve()
-                    .onStatus(status -> status != HttpStatus.OK, (request, response) -> {
-                        throw new IllegalStateException("the status is " + response.getStatusCode());
-                    }).toBodilessEntity();
-            case "send" -> journal.send(url, entry.id(), "order");
+            }
+            case "send" -> journal.send(url, action.path("id").asText(), "order");
             case "hook" -> http.get().uri(URI.create(url)).retrieve().toBodilessEntity();
             case "sql" -> sql.execute(action.path("sql").asText());
-            case "saga" -> startSaga(action.path("steps"));
+            case "saga" -> outbox.startSaga(describeSaga(action.path("steps")));
             case "savepoint" -> runUndone(action.path("actions"));
             case "commit" -> sql.execute((Connection connection) -> {
                 connection.commit();
@@ -219,19 +219,46 @@ class Service {
         }
     }
 
-    private void startSaga(JsonNode steps) {
+    /** Returns the result of {@code book}, or null. */
+    String runStep(JsonNode action) {
+        Entry entry = JSON.convertValue(action, Entry.class);
+        switch (action.path("do").asText()) {
+            case "hold" -> journal.hold(entry);
+            case "charge" -> journal.charge(entry);
+            default -> {
+                return journal.book(entry);
+            }
+        }
+        return null;
+    }
+
+    private void call(JsonNode action) {
+        http.post().uri(URI.create(action.path("url").asText())).body(action).headers(headers -> {
+            if (action.hasNonNull("key")) {
+                headers.set("Idempotency-Key", action.get("key").asText());
+            }
+        }).retrieve().onStatus(status -> status != HttpStatus.OK, (request, response) -> {
+            throw new IllegalStateException("the status is " + response.getStatusCode());
+        }).toBodilessEntity();
+    }
+
+    private TransactionTemplate createTemplate(int propagation) {
+        TransactionTemplate template = new TransactionTemplate(transaction.getTransactionManager());
+        template.setPropagationBehavior(propagation);
+        return template;
+    }
+
+    private Saga describeSaga(JsonNode steps) {
         Saga saga = client.saga(UUID.randomUUID().toString());
         for (int i = 0; i < steps.size(); i++) {
             String url = steps.get(i).path("url").asText();
             saga.step(Step.of("step-" + i, url, steps.get(i).get("payload")).compensate(url));
         }
-        outbox.startSaga(saga);
+        return saga;
     }
 
     private void runUndone(JsonNode actions) {
-        TransactionTemplate nested = new TransactionTemplate(transaction.getTransactionManager());
-        nested.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
-        nested.executeWithoutResult(status -> {
+        createTemplate(TransactionDefinition.PROPAGATION_NESTED).executeWithoutResult(status -> {
             runActions(actions);
             status.setRollbackOnly();
         });

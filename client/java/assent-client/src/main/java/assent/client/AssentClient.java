@@ -28,6 +28,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.UUID;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -120,6 +121,11 @@ public final class AssentClient {
     /** Not part of the API. It also observes the clients that are derived from this one. */
     public void observeRequests(RequestObserver observer) {
         transport.location.observer = observer;
+    }
+
+    /** Not part of the API. The observer gets the {@code parent} of a request, on its thread and before it is sent. */
+    public void observeNesting(Consumer<String> observer) {
+        transport.location.nestingObserver = observer;
     }
 
     /** The namespace; empty for the default one. */
@@ -268,6 +274,9 @@ public final class AssentClient {
 
     private JsonNode post(String path, Map<String, ?> fields, String key, boolean isCallersKey) {
         String xid = fields.get("xid") instanceof String text ? text : null;
+        if (fields.get("parent") instanceof String parent) {
+            transport.location.nestingObserver.accept(parent);
+        }
         return transport.send("POST", path, Json.write(fields), key, isCallersKey, xid);
     }
 

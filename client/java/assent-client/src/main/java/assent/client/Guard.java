@@ -346,7 +346,7 @@ public final class Guard {
         Running outer = WaitingMessages.swapCall(null);
         try {
             return LocalTransaction.run(dataSource, (connection, fenced) -> {
-                WaitingMessages.swapCall(new Running(call, connection));
+                WaitingMessages.swapCall(new Running(call, connection, false));
                 GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
                 Verdict verdict = checkVerdict(call, fenced ? rows.enter() : rows.enterUnfinished());
                 reader.read(rows, verdict);

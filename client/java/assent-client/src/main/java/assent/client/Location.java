@@ -5,6 +5,7 @@ import java.lang.System.Logger.Level;
 import java.net.URI;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 
 /** The cluster that has a client's namespace, as far as the client knows. All copies of a transport share it. */
 final class Location {
@@ -20,6 +21,8 @@ final class Location {
     volatile String absenceAdvice;
     /** Null unless the application has meters. */
     volatile RequestObserver observer;
+    /** Gets the parent of each transaction that is about to begin. */
+    volatile Consumer<String> nestingObserver = parent -> { };
 
     Location(Membership membership) {
         this.membership = membership;

@@ -1,14 +1,12 @@
 package assent.client;
 
+import assent.client.internal.Hmac;
 import com.fasterxml.jackson.databind.util.RawValue;
 import java.net.URL;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
-import java.security.MessageDigest;
-import java.security.NoSuchAlgorithmException;
 import java.util.Arrays;
 import java.util.Base64;
-import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -49,6 +47,7 @@ final class OutboxMessage {
     /** The step's further fields. */
     final Map<String, Object> fields;
     final boolean isIndependent;
+    final boolean isRevocation;
     /** The global transaction that the caller has named, or null. */
     final String parent;
 
@@ -60,6 +59,7 @@ final class OutboxMessage {
         check(!List.of().equals(request.get("steps")), "steps: the saga would do nothing");
         sagaXid = (String) request.remove("xid");
         isIndependent = Boolean.TRUE.equals(request.remove("independent"));
+        isRevocation = false;
         parent = (String) request.remove("parent");
         url = "saga:";
         json = Payload.writeJson(request);
@@ -73,6 +73,7 @@ final class OutboxMessage {
     OutboxMessage(String verb, String id, String request) {
         sagaXid = null;
         isIndependent = false;
+        isRevocation = false;
         parent = null;
         url = "process:" + verb;
         json = request;
@@ -97,6 +98,8 @@ final class OutboxMessage {
             lastUrl = url;
         }
         isIndependent = Boolean.TRUE.equals(fields.remove("independent"));
+        isRevocation = Boolean.TRUE.equals(fields.remove("revocation"));
+        check(!isIndependent || !isRevocation, "revocation: it follows its step's message, so it cannot be independent");
         parent = (String) fields.remove("parent");
         Object payload = step.payload.writeWith(jsonWriter);
         takeHeaders(fields.remove("headers"), payload instanceof Payload given ? given.contentType : null);
@@ -193,14 +196,6 @@ final class OutboxMessage {
             return text;
         }
         fields.put("keyBase64", Base64.getEncoder().encodeToString(key));
-        return "sha256:" + computeSha256(key);
-    }
-
-    static String computeSha256(byte[] bytes) {
-        try {
-            return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(bytes));
-        } catch (NoSuchAlgorithmException e) {
-            throw new IllegalStateException(e);
-        }
+        return "sha256:" + Hmac.computeSha256(key);
     }
 }

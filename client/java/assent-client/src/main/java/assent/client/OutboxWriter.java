@@ -71,8 +71,9 @@ public final class OutboxWriter {
         /**
          * Delivers the step if and only if the connection's open transaction commits, and returns the message's xid. In a guarded
          * try or action the message also waits for that call's transaction, unless the step has the option {@code independent}.
-         * If a try has sent such a message, those of its cancel are discarded too, unless a later message of their key has left.
-         * Without a key their xid is empty.
+         * If a try has sent such a message, those of its cancel with the same URL, or with the option {@code revocation}, are
+         * discarded too, unless a later message of their key has left. Without a key their xid is empty. The cancel's other
+         * messages are then parked for an operator.
          *
          * @param key messages with the same key are delivered in order; null for none
          */
@@ -111,19 +112,20 @@ public final class OutboxWriter {
 
         private String write(Connection connection, OutboxMessage message) throws SQLException {
             requireTransaction(connection);
-            Call cancel = message.isIndependent ? null
-                    : WaitingMessages.findCancelOfSender(connection, GuardRows.isPostgresql(connection));
-            if (cancel != null && message.orderingKey == null) {
+            WaitingMessages.Undo undo = message.isIndependent ? null
+                    : WaitingMessages.findUndo(connection, message.url, message.isRevocation, GuardRows.isPostgresql(connection));
+            if (undo != null && undo.needsKey() && message.orderingKey == null) {
                 return DISCARDED;
             }
             lastConnection = connection;
             ordered |= message.orderingKey != null;
-            if (cancel != null) {
-                return sendRow(connection, message, cancel.xid(), WaitingMessages.nameUndo(cancel));
+            if (undo != null) {
+                return sendRow(connection, message, undo.parent(), undo.branch());
             }
             Call call = message.isIndependent ? null : findCall(connection);
             if (call != null && call.op().equals("try")) { // an action's message may leave at once, which its call does not say
-                WaitingMessages.recordMessage(connection, call, GuardRows.isPostgresql(connection));
+                return sendRow(connection, message, call.xid(),
+                        WaitingMessages.recordMessage(connection, call, message.url, GuardRows.isPostgresql(connection)));
             }
             XaTransaction xa = message.isIndependent || !connection.isWrapperFor(XaTransaction.class) ? null
                     : connection.unwrap(XaTransaction.class);

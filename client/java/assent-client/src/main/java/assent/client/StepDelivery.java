@@ -164,8 +164,9 @@ final class StepDelivery {
             if (!NOT_AWAITED.contains(e.code()) && !UNACCEPTABLE.contains(e.code())) {
                 throw e;
             }
-            Guard.LOG.log(Level.WARNING, "The cluster refuses the acknowledgement of branch {0} of {1}: {2}", call.branch(),
-                    call.xid(), e.getMessage());
+            Guard.LOG.log(e.code().equals("CONFLICT") ? Level.ERROR : Level.WARNING,
+                    "The cluster refuses the acknowledgement of branch {0} of {1}: {2}", call.branch(), call.xid(),
+                    e.getMessage());
         }
     }
 

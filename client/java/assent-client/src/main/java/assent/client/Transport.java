@@ -163,6 +163,10 @@ final class Transport {
     }
 
     record Work(String method, String path, byte[] body, String key, boolean isCallersKey, String xid, long deadline) {
+        /** A restored cluster must learn of a caller's commit, whatever the lost one has made of it. */
+        boolean survivesRestore() {
+            return path.startsWith("/transaction/conclude");
+        }
     }
 
     Work describeWork(String method, String path, byte[] body, String key, boolean isCallersKey, String xid) {
@@ -276,7 +280,7 @@ final class Transport {
             Target target;
             try {
                 target = membership.selectNode(node, limitProbe(attempt, deadline));
-                checkRepetition(ranIn, target.binding().cluster);
+                checkRepetition(work, ranIn, target.binding().cluster);
                 target.binding().checkWork(work.path, xid, work.isCallersKey ? key : null);
             } catch (NotYet e) {
                 refuseAbsence(e.failure);
@@ -302,6 +306,9 @@ final class Transport {
             Request request;
             try {
                 request = request(target, work.method, work.path, work.body, key, deadline);
+                if (work.survivesRestore()) {
+                    request.removeHeaders(Cluster.GENERATION_HEADER);
+                }
             } catch (RuntimeException e) { // of the application's token or trace supplier
                 failure = new AssentException("INVALID", "cannot make the request: " + e, e);
                 break;
@@ -315,7 +322,7 @@ final class Transport {
                     failure = new AssentException("FOREIGN", nodes.get(node) + " belongs to another cluster: "
                             + response.cluster() + ", not " + binding.cluster, null);
                     uncertain = !response.cluster().hasIdentity() || status < 300; // only a node checks the identity
-                    again = !(uncertain && writes);
+                    again = !(uncertain && writes) || work.survivesRestore();
                 } else if (status == 307) {
                     followRedirect(binding, response.location(), attempt);
                     continue;
@@ -433,8 +440,8 @@ final class Transport {
         return failure;
     }
 
-    private static void checkRepetition(Cluster ranIn, Cluster next) {
-        if (ranIn != null && !ranIn.equals(next)) {
+    private static void checkRepetition(Work work, Cluster ranIn, Cluster next) {
+        if (ranIn != null && !(work.survivesRestore() ? ranIn.identity().equals(next.identity()) : ranIn.equals(next))) {
             throw new AssentException("FOREIGN", next + " has replaced " + ranIn + ", where the request may have run", null);
         }
     }

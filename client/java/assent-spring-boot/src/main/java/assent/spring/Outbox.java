@@ -93,7 +93,10 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         return send(key, createStep(url, payload).option("headers", headers));
     }
 
-    /** The same with any options of a step. With {@code independent}, it does not wait for the saga or TCC that it is sent in. */
+    /**
+     * The same with any options of a step. With {@code independent}, it does not wait for the saga or TCC that it is sent in.
+     * With {@code revocation}, a compensation's message is discarded with that of its step, although its URL differs.
+     */
     public String send(Object key, Step step) {
         Engine jta = Engine.findEngine(dataSource);
         checkTransaction(jta, SEND);

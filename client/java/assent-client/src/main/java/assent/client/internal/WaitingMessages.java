@@ -11,15 +11,31 @@ public final class WaitingMessages {
     private static final ThreadLocal<Running> RUNNING = new ThreadLocal<>();
     private static final String SENT = "!sent";
     private static final String UNDO = "!undo:";
+    private static final String PARK = "!park:";
+    private static final String IN_CALL = "!call:";
     private static final int HAS_SENT = 2;
+    private static final int HAS_SENT_IN_CALL = 3;
     private static final int HAS_NOT_SENT = 4;
     private static final int BRANCH_LENGTH_MAX = 128;
 
     private WaitingMessages() {
     }
 
-    /** A guarded call. {@code connection} is null unless the messages on it may wait for the call's transaction. */
-    public record Running(Call call, Connection connection) {
+    /**
+     * A guarded call.
+     *
+     * @param connection null unless the messages on it may wait for the call's transaction
+     * @param isInCall whether that transaction is the call of a process, with whose commit those messages leave
+     */
+    public record Running(Call call, Connection connection, boolean isInCall) {
+    }
+
+    /**
+     * The columns {@code parent} and {@code parent_branch} of a compensation's message, by which the leader decides about it.
+     *
+     * @param needsKey whether a message without a key needs no row, because no consumer has seen what it revokes
+     */
+    public record Undo(String parent, String branch, boolean needsKey) {
     }
 
     /** The thread runs this call, or none. Returns the previous one. */
@@ -33,33 +49,54 @@ public final class WaitingMessages {
         return RUNNING.get() == null || RUNNING.get().connection != connection ? null : RUNNING.get().call;
     }
 
-    /** Records in the guard's table that a message waits for the call's transaction. */
-    public static void recordMessage(Connection connection, Call call, boolean isPostgresql) throws SQLException {
-        putSentRow(connection, call, HAS_SENT, isPostgresql);
+    /** Records in the guard's table that a message of this try or step waits. Returns the {@code parent_branch} of its row. */
+    public static String recordMessage(Connection connection, Call call, String url, boolean isPostgresql) throws SQLException {
+        boolean isInCall = RUNNING.get().isInCall;
+        putMarker(connection, call, nameSentRow(call), isInCall ? HAS_SENT_IN_CALL : HAS_SENT, isPostgresql);
+        putMarker(connection, call, nameDestinationRow(call, url), HAS_SENT, isPostgresql);
+        return isInCall ? limitBranch(IN_CALL + call.branch()) : call.branch();
     }
 
-    private static void putSentRow(Connection connection, Call call, int state, boolean isPostgresql) throws SQLException {
-        OwnSql.OTHER.run(() -> Queries.change(connection, "insert into assent_branch (xid, branch, state, token) values (?, ?, "
-                + state + ", 0) " + (isPostgresql ? "on conflict do nothing" : "on duplicate key update calls = calls + 1"),
-                call.xid(), nameSentRow(call)));
-    }
-
-    /** The connection's call, if that cancels a try or step whose messages the rollback deletes; or null. */
-    public static Call findCancelOfSender(Connection connection, boolean isPostgresql) throws SQLException {
+    /**
+     * What becomes of a message of the connection's call. Null unless that cancels a try or step which has sent messages.
+     *
+     * @param isRevocation whether the program has declared that it only takes those messages back
+     */
+    public static Undo findUndo(Connection connection, String url, boolean isRevocation, boolean isPostgresql)
+            throws SQLException {
         Call call = findCall(connection);
-        if (call == null || !call.op().equals("cancel")) {
+        int sent = call == null || !call.op().equals("cancel") ? HAS_NOT_SENT
+                : readMarker(connection, call, nameSentRow(call), isPostgresql);
+        if (sent == HAS_NOT_SENT) {
             return null;
         }
-        // A plain read would take the snapshot, and a locking read of a missing row would block other branches.
-        putSentRow(connection, call, HAS_NOT_SENT, isPostgresql);
-        return OwnSql.OTHER.run(() -> Queries.findRow(connection, "select 1 from assent_branch where xid = ? and branch = ? "
-                + "and state = " + HAS_SENT + " for update", call.xid(), nameSentRow(call))) != null ? call : null;
+        boolean revokes = isRevocation || readMarker(connection, call, nameDestinationRow(call, url), isPostgresql) == HAS_SENT;
+        return new Undo(call.xid(),
+                limitBranch((revokes ? UNDO : PARK) + (sent == HAS_SENT_IN_CALL ? IN_CALL : "") + call.branch()),
+                revokes && sent == HAS_SENT);
     }
 
-    /** The {@code parent_branch} of that call's rows, which the leader may discard with those of the try or step. */
-    public static String nameUndo(Call cancel) {
-        int[] name = (UNDO + cancel.branch()).codePoints().limit(BRANCH_LENGTH_MAX).toArray();
+    private static void putMarker(Connection connection, Call call, String branch, int state, boolean isPostgresql)
+            throws SQLException {
+        OwnSql.OTHER.run(() -> Queries.change(connection, "insert into assent_branch (xid, branch, state, token) values (?, ?, "
+                + state + ", 0) " + (isPostgresql ? "on conflict do nothing" : "on duplicate key update calls = calls + 1"),
+                call.xid(), branch));
+    }
+
+    /** A plain read would take the snapshot, and a locking read of a missing row would block other branches. */
+    private static int readMarker(Connection connection, Call call, String branch, boolean isPostgresql) throws SQLException {
+        putMarker(connection, call, branch, HAS_NOT_SENT, isPostgresql);
+        return Integer.parseInt(OwnSql.OTHER.run(() -> Queries.findRow(connection,
+                "select state from assent_branch where xid = ? and branch = ? for update", call.xid(), branch)).getFirst());
+    }
+
+    private static String limitBranch(String branch) {
+        int[] name = branch.codePoints().limit(BRANCH_LENGTH_MAX).toArray();
         return new String(name, 0, name.length);
+    }
+
+    private static String nameDestinationRow(Call call, String url) {
+        return "!to:" + Hmac.computeSha256((call.branch() + "\n" + url).getBytes(StandardCharsets.UTF_8)).substring(0, 32);
     }
 
     private static String nameSentRow(Call call) {

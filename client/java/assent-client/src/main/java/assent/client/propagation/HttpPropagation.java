@@ -8,12 +8,15 @@ import assent.client.internal.global.Children;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.Invitation;
 import assent.client.internal.global.Nesting;
+import assent.client.internal.global.TableChecksums;
 import assent.client.internal.global.Xids;
 import java.net.URI;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
+import java.util.Objects;
 import java.util.Set;
+import java.util.function.UnaryOperator;
 
 /**
  * Carries the transactions of an engine across HTTP requests, for any client and server framework.
@@ -38,9 +41,13 @@ public class HttpPropagation {
     public static final String BEGIN_HEADER = "Assent-Begin";
     public static final String BEGUN_HEADER = "Assent-Begun";
     public static final String QUERY_HEADER = "Assent-Query";
+    public static final String CLAIMS_HEADER = "Assent-Claims";
     public static final String ANNOUNCED_HEADER = "Assent-Announced";
     public static final String CONFIRMS_HEADER = "Assent-Confirms";
     public static final String FAILED_STEP_HEADER = "Assent-Failed-Step";
+    /** The request headers that {@link Call#headers} may have. Remove those that were copied from another request. */
+    public static final List<String> REQUEST_HEADERS = List.of(TRANSACTION_HEADER, CLUSTER_HEADER, WRITTEN_TABLES_HEADER,
+            DECIDED_BY_HEADER, BEGIN_HEADER, QUERY_HEADER, CLAIMS_HEADER);
     /** The response headers that report on one request, and so are wrong in the response to another. */
     public static final List<String> REPORT_HEADERS =
             List.of(VOTE_HEADER, BEGUN_HEADER, RAN_STEP_HEADER, ANNOUNCED_HEADER, CONFIRMS_HEADER, FAILED_STEP_HEADER);
@@ -121,42 +128,32 @@ public class HttpPropagation {
         }
     }
 
-    /** Like {@link #join(String, String, String, List)}, without comparing the clusters. */
-    public Joined join(String header, String method, List<String> targets) throws JoinException {
-        return join(header, null, method, targets);
-    }
-
     /**
-     * Verifies the header and gives this thread a transaction that is nested in the caller's.
+     * Verifies the request's headers and gives this thread a transaction that is nested in the caller's.
      *
-     * @param cluster the value of {@link #CLUSTER_HEADER}, or null
+     * @param headers returns one of the {@link #REQUEST_HEADERS}, or null
      * @param targets the request's path and query, still percent-encoded, in each form that the caller may have used
      */
-    public Joined join(String header, String cluster, String method, List<String> targets) throws JoinException {
-        return join(header, cluster, null, method, targets);
-    }
-
-    /** The same with the value of {@link #BEGIN_HEADER}, or null. */
-    public Joined join(String header, String cluster, String labels, String method, List<String> targets) throws JoinException {
-        return join(header, cluster, labels, null, method, targets);
-    }
-
-    /** The same with the value of {@link #QUERY_HEADER}, or null. It saves the caller a request to the cluster. */
-    public Joined join(String header, String cluster, String labels, String query, String method, List<String> targets)
-            throws JoinException {
+    public Joined join(UnaryOperator<String> headers, String method, List<String> targets) throws JoinException {
+        String header = Objects.requireNonNullElse(headers.apply(TRANSACTION_HEADER), "");
+        String cluster = headers.apply(CLUSTER_HEADER);
+        String query = headers.apply(QUERY_HEADER);
         Invitation invitation;
-        CallerQuery announced;
+        Nesting nesting;
         try {
             invitation = Invitation.verify(header, keys, method, targets);
-            announced = query == null ? null : CallerQuery.verify(query, keys, invitation.parent());
+            nesting = new Nesting(engine.client(), invitation, engine.defersRequests(), headers.apply(BEGIN_HEADER),
+                    headers.apply(CLAIMS_HEADER));
+            nesting.registrar.announce(query == null ? null : CallerQuery.verify(query, keys, invitation.parent()));
         } catch (AssentException e) {
             throw new JoinException(e.code().equals("INVALID") ? 400 : 403, "cannot join the transaction: " + e.getMessage(),
                     null);
         }
         Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), engine.defaultTimeout().toMillis()));
         try {
-            Nesting nesting = new Nesting(engine.client(), invitation, engine.defersRequests(), labels);
-            nesting.registrar.announce(announced);
+            if (targets.stream().anyMatch(target -> invitation.xid().equals(Invitation.findProvenVote(keys, target)))) {
+                nesting.markFollowsVote();
+            }
             String known = engine.client().knownClusterIdentity();
             boolean mayDoWithoutCluster = nesting.defers && Xids.isOnDemand(invitation.parent());
             if (!mayDoWithoutCluster || known != null && !known.equals(cluster)) {
@@ -165,7 +162,12 @@ public class HttpPropagation {
             if (!nesting.defers) {
                 nesting.begin(timeout.toMillis());
             }
-            return new Joined(engine.beginRequest(timeout, nesting), header, isSafe(method));
+            BaseTransaction transaction = engine.beginRequest(timeout, nesting);
+            transaction.hiddenWrites().addAll(TableChecksums.parse(headers.apply(WRITTEN_TABLES_HEADER)));
+            if ("caller".equals(headers.apply(DECIDED_BY_HEADER))) {
+                transaction.markDecidedByCaller();
+            }
+            return new Joined(transaction, header, isSafe(method));
         } catch (AssentException e) {
             throw explainRefusal(e);
         } catch (IllegalStateException e) {

@@ -43,18 +43,6 @@ abstract sealed class JoinedRequest permits HttpPropagation.Joined {
         this.safe = safe;
     }
 
-    /** Call it before the handler, with the request's {@link HttpPropagation#WRITTEN_TABLES_HEADER} or null. */
-    public void noteWrittenTables(String value) {
-        transaction.hiddenWrites().addAll(TableChecksums.parse(value));
-    }
-
-    /** The same for {@link HttpPropagation#DECIDED_BY_HEADER}, which its own requests pass on. */
-    public void noteDecidedBy(String value) {
-        if ("caller".equals(value)) {
-            transaction.markDecidedByCaller();
-        }
-    }
-
     /**
      * Call it after the handler, with the {@code REPORT_HEADERS} that this has set, and do not send those. A gateway may
      * have forwarded the request with its header, and copied the response of a service that has run steps.
@@ -69,15 +57,17 @@ abstract sealed class JoinedRequest permits HttpPropagation.Joined {
         }
         boolean isIdle = Registrar.NOT_BEGUN.equals(report.begun());
         transaction.children().recordFailedStep(report.failedStep());
-        registrar.recordCountingRequest(report.announced(), report.hasConfirms());
+        if (!isIdle) {
+            registrar.recordWork(report.announced(), report.hasConfirms());
+        }
         if ((id + "=heuristic").equals(report.vote())) {
             recordEscape("a service to which the request was forwarded may have committed work by itself");
         } else if (report.findContradiction(id, registrar.query()) != null || !isIdle && !report.permitsCommit(id)) {
-            registrar.recordHiddenWork();
+            registrar.recordWork(null, false);
             transaction.markForRollback(new AssentException("CONFLICT", "the forwarded request has failed", null));
         } else if (!isIdle) {
             nesting.recordForwardedStep();
-            registrar.recordVote(id, report.begun(), report.hasRunStep());
+            registrar.recordVote(id, report.begun());
             if (report.hasRunStep()) {
                 transaction.children().recordRemoteStep();
             }
@@ -136,6 +126,11 @@ abstract sealed class JoinedRequest permits HttpPropagation.Joined {
     /** After the vote: a query parameter for a client that follows a redirect without the header, and so loses the vote. */
     public String proveVote() {
         return Invitation.proveVote(key, transaction.cluster().nesting().invitation.xid());
+    }
+
+    /** Whether the request has that parameter. The target of its own redirect then needs it too. */
+    public boolean followsVote() {
+        return transaction.cluster().nesting().followsVote();
     }
 
     /** The query parameter to append to a redirect's {@code target}, so that a client can follow it with the same header. */
@@ -201,7 +196,7 @@ abstract sealed class JoinedRequest permits HttpPropagation.Joined {
         return vote == null ? null : transaction.cluster().nesting().invitation.xid() + "=" + vote;
     }
 
-    /** After the vote or rollback: the value of {@link HttpPropagation#BEGUN_HEADER}, or null if the response has none. */
+    /** After the vote or rollback: the value of {@link HttpPropagation#BEGUN_HEADER}. */
     public String begunHeader() {
         return transaction.cluster().nesting().formatBegun(transaction.children().hasAnyStep());
     }

@@ -1,6 +1,7 @@
 package assent.client.propagation;
 
 import static assent.client.propagation.HttpPropagation.BEGIN_HEADER;
+import static assent.client.propagation.HttpPropagation.CLAIMS_HEADER;
 import static assent.client.propagation.HttpPropagation.CLUSTER_HEADER;
 import static assent.client.propagation.HttpPropagation.DECIDED_BY_HEADER;
 import static assent.client.propagation.HttpPropagation.OUTSIDE_WRITE_HEADER;
@@ -94,6 +95,7 @@ abstract sealed class OutgoingRequest permits HttpPropagation.Call {
         headers.compute(WRITTEN_TABLES_HEADER, (name, none) -> writtenTables);
         headers.compute(DECIDED_BY_HEADER, (name, none) -> transaction.isDecidedByCaller() ? "caller" : null);
         headers.compute(BEGIN_HEADER, (name, none) -> onDemand == null ? null : onDemand.formatLabels());
+        headers.compute(CLAIMS_HEADER, (name, none) -> onDemand == null ? null : onDemand.claims());
         if (onDemand != null && onDemand.query() != null) {
             headers.compute(QUERY_HEADER, (name, none) -> onDemand.query().formatHeader(onDemand.xid()));
         }
@@ -163,23 +165,24 @@ abstract sealed class OutgoingRequest permits HttpPropagation.Call {
             }
             return;
         }
-        if (onDemand != null && (!isSafe(request.method()) || !Registrar.NOT_BEGUN.equals(begun))) {
-            onDemand.recordCountingRequest(report.announced(), report.hasConfirms());
+        boolean showsNoWork = Registrar.NOT_BEGUN.equals(begun) && !(xid + "=heuristic").equals(vote);
+        boolean isIdle = showsNoWork && onDemand != null;
+        boolean isAccepted = report.permitsCommit(xid);
+        if (isAccepted ? showsNoWork && !isSafe(request.method()) : isIdle) {
+            transaction.cluster().recordIdleRequest(xid, !isSafe(request.method()));
+        } else if (!showsNoWork && onDemand != null) {
+            onDemand.recordWork(report.announced(), report.hasConfirms());
         }
-        if (report.permitsCommit(xid)) {
-            acceptVote(headers, report);
+        if (isAccepted) {
+            acceptVote(headers, report, showsNoWork);
             return;
-        }
-        boolean isIdle = onDemand != null && Registrar.NOT_BEGUN.equals(begun) && !(xid + "=heuristic").equals(vote);
-        if (isIdle) {
-            onDemand.recordIdleRequest(xid);
         }
         if (isIdle && !isRedirect(status)) { // a client does not report a redirect as an error
-            recordEmptyVote(begun);
+            recordVote(begun);
             return;
         }
-        if (status == NOT_FOUND && (xid + "=empty").equals(vote) && lacksVote(begun)) {
-            recordEmptyVote(begun);
+        if (status == NOT_FOUND && (xid + "=empty").equals(vote) && begun != null && lacksVote(begun)) {
+            recordVote(begun);
             return;
         }
         String refusal = headers.apply(REFUSAL_HEADER);
@@ -189,7 +192,7 @@ abstract sealed class OutgoingRequest permits HttpPropagation.Call {
                 + (successful && onDemand != null ? ". A mock in a test must respond with Assent-Begun: false" : "");
         URI next = vote == null && refusal == null ? findRepetition(status, headers.apply("Location")) : null;
         if (next != null && (isIdle || claimXid() && lacksVote(begun))) {
-            recordEmptyVote(isIdle ? begun : null);
+            recordVote(isIdle ? begun : null);
             transaction.children().expectRepetition(header,
                     new Children.Request(request.method(), next, request.body()), failure);
             return;
@@ -202,41 +205,29 @@ abstract sealed class OutgoingRequest permits HttpPropagation.Call {
         }
     }
 
-    private void acceptVote(UnaryOperator<String> responseHeaders, Report report) {
+    private void acceptVote(UnaryOperator<String> responseHeaders, Report report, boolean showsNoWork) {
         Set<String> writes = TableChecksums.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
         boolean hasRunStep = report.hasRunStep();
         hasWork = !writes.isEmpty() || hasRunStep;
         transaction.recordRemoteWrites(writes);
-        boolean mayHaveWork = recordVote(report.begun(), hasRunStep);
+        recordVote(report.begun());
         if (hasRunStep) {
             transaction.children().recordRemoteStep();
             enclosing.markCall(true);
-        } else if (hasWork || mayHaveWork && !isSafe(request.method())) {
+        } else if (hasWork || (onDemand == null || !showsNoWork) && !isSafe(request.method())) {
             enclosing.markCall(false);
         }
-        noteMethod(); // after the mark, so that one statement does for both
         String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
         if (outside != null) {
             transaction.children().recordOutsideWrite(name + ": " + outside);
         }
     }
 
-    /** Returns false if the request is known to have left nothing at the cluster. */
-    private boolean recordVote(String begun, boolean hasRunStep) {
-        boolean mayHaveWork = onDemand == null || onDemand.recordVote(xid, begun, hasRunStep);
-        transaction.children().recordVote(header);
-        return mayHaveWork;
-    }
-
-    private void recordEmptyVote(String begun) {
-        recordVote(begun, false);
-        noteMethod();
-    }
-
-    private void noteMethod() {
-        if (!isSafe(request.method())) {
-            transaction.noteUnsafeRequest();
+    private void recordVote(String begun) {
+        if (onDemand != null) {
+            onDemand.recordVote(xid, begun);
         }
+        transaction.children().recordVote(header);
     }
 
     /** Where the response asks for the request again, or null. */

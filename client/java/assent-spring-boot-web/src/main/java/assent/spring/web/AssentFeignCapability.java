@@ -58,6 +58,7 @@ public final class AssentFeignCapability implements Capability {
         }
         Map<String, Collection<String>> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
         headers.putAll(request.headers());
+        HttpPropagation.REQUEST_HEADERS.forEach(headers::remove);
         call.headers().forEach((name, value) -> headers.put(name, List.of(value)));
         Response response = null;
         try {

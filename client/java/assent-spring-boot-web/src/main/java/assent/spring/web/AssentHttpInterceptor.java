@@ -34,6 +34,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         if (call == null) {
             return execution.execute(request, body);
         }
+        HttpPropagation.REQUEST_HEADERS.forEach(request.getHeaders()::remove);
         call.headers().forEach(request.getHeaders()::set);
         ClientHttpResponse response = null;
         try {

@@ -83,11 +83,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             if (propagation == null) {
                 throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
             }
-            joined = propagation.join(header, request.getHeader(HttpPropagation.CLUSTER_HEADER),
-                    request.getHeader(HttpPropagation.BEGIN_HEADER), request.getHeader(HttpPropagation.QUERY_HEADER),
-                    request.getMethod(), listTargets(request));
-            joined.noteWrittenTables(request.getHeader(HttpPropagation.WRITTEN_TABLES_HEADER));
-            joined.noteDecidedBy(request.getHeader(HttpPropagation.DECIDED_BY_HEADER));
+            joined = propagation.join(request::getHeader, request.getMethod(), listTargets(request));
             JoinedResponse buffer = new JoinedResponse(request, response, joined);
             try {
                 handle(joined, request, buffer, chain);

@@ -160,7 +160,7 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
             }
         } else if (!hasWork && keepsMethod && !mayBeLogin) {
             joined.decline();
-            permit(request.getMethod(), null);
+            permit(request.getMethod(), joined.followsVote() ? joined.proveVote() : null);
         } else {
             setHeader(HttpPropagation.REFUSAL_HEADER, "this redirect may stand for a login or a failure, so the request was "
                     + "rolled back. Respond with 2xx or 303 after a success, or with 307 before any write");

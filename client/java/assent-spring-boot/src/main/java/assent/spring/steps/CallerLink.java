@@ -16,12 +16,10 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionSystemException;
@@ -45,8 +43,6 @@ final class CallerLink implements TransactionSynchronization {
     private ObjectNode payload;
     /** Null unless it is a caller that has needed one. */
     private CallerRow row;
-    /** The savepoints that follow that row, and so keep it. */
-    private final Set<Object> laterSavepoints = Collections.newSetFromMap(new IdentityHashMap<>(1));
     /** Null unless it is the transaction of a step or callback. */
     private StepRow stepRow;
     private Connection connection;
@@ -103,11 +99,7 @@ final class CallerLink implements TransactionSynchronization {
         } else if (phase == Phase.OPEN && global == null) {
             payload = engine.rows().describeCaller();
             begin(null);
-            decision.transaction.setListeners(this::noteWork, () -> {
-                if (!lacksCluster()) {
-                    openRow();
-                }
-            });
+            decision.transaction.setCallListener(this::noteWork);
             if (!isLate && !status.isReadOnly()) {
                 engine.rows().announce(decision, listener.source(), connection, payload);
             }
@@ -146,7 +138,7 @@ final class CallerLink implements TransactionSynchronization {
     void beginCall(ProcessCall call) {
         payload = call.payload;
         begin(call);
-        decision.transaction.setListeners(this::noteWork, this::openRow);
+        decision.transaction.setCallListener(this::noteWork);
         engine.rows().requireDatabase(call.database, listener.source(), connection);
         installBarrier();
     }
@@ -170,10 +162,6 @@ final class CallerLink implements TransactionSynchronization {
         if (row == null && !status.isReadOnly()) {
             row = engine.rows().openRow(decision, listener.source(), connection, payload);
         }
-    }
-
-    private boolean lacksCluster() {
-        return engine.rows().runner().reachability.lacksCluster();
     }
 
     /** Gives it a global transaction of its own, without a request. That is a new one unless {@code call} is given. */
@@ -221,15 +209,14 @@ final class CallerLink implements TransactionSynchronization {
         } else if (status.isRollbackOnly()) { // Spring would commit, and then report a rollback
             global.markForRollback(new AssentException("CONFLICT", "a method has failed during the commit", null));
         }
+        if (engine.rows().runner().reachability.lacksCluster() && !global.cluster().isKnown()) {
+            global.cluster().waiveClaims();
+        }
         decision.transaction.approve();
-        if (row == null && !global.cluster().isKnown() && (!decision.needsRow() || lacksCluster())) {
+        if (!decision.needsRow()) {
             return;
         } else if (status.isReadOnly()) { // it cannot write a row, and has nothing else to commit
-            if (global.cluster().isKnown()) {
-                commitAtCluster();
-            } else {
-                decision.requireAbsence();
-            }
+            commitAtCluster();
             return;
         }
         if (row == null && decision instanceof ProcessCall call) { // without a step or request, there is nothing to prove
@@ -238,7 +225,7 @@ final class CallerLink implements TransactionSynchronization {
             openRow();
             row.finish(global.countCalls(), decision.encodeResult()); // before the delegation, so a query waits for its lock
         }
-        if (decision.needsRow() && decision.needsDelegation()) {
+        if (decision.needsDelegation()) {
             decision.delegate(engine.rows().describeQuery(decision, payload));
             engine.rows().runner().reachability.noteResponse();
         }
@@ -281,9 +268,6 @@ final class CallerLink implements TransactionSynchronization {
         if (global != null) {
             callCounts.put(savepoint, global.countCalls());
         }
-        if (row != null) {
-            laterSavepoints.add(savepoint);
-        }
     }
 
     @Override
@@ -291,8 +275,6 @@ final class CallerLink implements TransactionSynchronization {
         if (global != null && global.countCalls() != callCounts.getOrDefault(savepoint, callCounts.get(this))) {
             global.markForRollback(new AssentException("CONFLICT", "a local transaction was rolled back to a point before a "
                     + "step or request, which that does not undo", null));
-        } else if (row != null && global.countCalls() == 0 && !laterSavepoints.contains(savepoint)) {
-            row = null; // it has gone with a request that has shown no work
         }
     }
 
@@ -391,7 +373,7 @@ final class CallerLink implements TransactionSynchronization {
         Proof proof = given == Proof.NONE ? engine.rows().runQuery(ending, payload) : given;
         try {
             switch (proof) {
-                case COMMITTED -> ending.reportCommit();
+                case COMMITTED -> report = ending.reportCommit();
                 case ROLLED_BACK -> ending.reportRollback();
                 default -> throw ending.reportDoubt();
             }

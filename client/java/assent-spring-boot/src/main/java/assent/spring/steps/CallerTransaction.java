@@ -6,7 +6,6 @@ import assent.client.internal.global.BaseTransaction;
 import assent.client.internal.global.ClusterTransaction;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.EscapeLog;
-import assent.client.internal.global.StepTransactions;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.TimeoutException;
@@ -16,7 +15,6 @@ final class CallerTransaction extends BaseTransaction {
     private final EscapeLog escapeLog;
     private final Map<Object, Object> resources = new HashMap<>();
     private Runnable callListener = () -> { };
-    private Runnable requestListener = () -> { };
     private boolean isMarked;
     private boolean isTimerStopped;
     private boolean hasEnded;
@@ -56,26 +54,16 @@ final class CallerTransaction extends BaseTransaction {
         isMarked = true;
     }
 
-    void setListeners(Runnable ofCalls, Runnable ofUnsafeRequests) {
-        callListener = ofCalls;
-        requestListener = ofUnsafeRequests;
+    void setCallListener(Runnable listener) {
+        callListener = listener;
     }
 
     @Override
     public void markCall(boolean hasStep) {
         super.markCall(hasStep);
-        runListener(callListener);
-    }
-
-    @Override
-    public void noteUnsafeRequest() {
-        runListener(requestListener);
-    }
-
-    private void runListener(Runnable listener) {
         try {
             if (simulation() == null) {
-                listener.run();
+                callListener.run();
             }
         } catch (RuntimeException e) {
             markForRollback(e);
@@ -92,11 +80,7 @@ final class CallerTransaction extends BaseTransaction {
         }
         isTimerStopped = true;
         children().requireVotes();
-        try {
-            cluster().claimRequests();
-        } catch (AssentException e) {
-            throw StepTransactions.explain(e, "a copy of a request in transaction " + this + " may have run a step");
-        }
+        cluster().claimRequests();
     }
 
     /** A {@link LocalDecision} has ended it. */

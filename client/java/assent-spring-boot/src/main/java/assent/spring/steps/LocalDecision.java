@@ -25,8 +25,6 @@ sealed class LocalDecision permits ProcessCall {
     private final AssentClient client;
     private final Registrar registrar;
     private String branch;
-    /** Whether the cluster has responded to a delegation, and has the transaction. */
-    private boolean isDelegated;
     private boolean mayHaveDelegated;
     private boolean hasConfirms;
 
@@ -61,9 +59,8 @@ sealed class LocalDecision permits ProcessCall {
         return null;
     }
 
-    /** Whether the cluster has the transaction, or a copy of a request may have begun it. */
     boolean needsRow() {
-        return registrar.isKnown() || registrar.hasCountingRequest();
+        return registrar.hasWork();
     }
 
     /** Whether a step may exist that does not know the query. */
@@ -81,44 +78,27 @@ sealed class LocalDecision permits ProcessCall {
         try {
             mayHaveDelegated = true;
             JsonNode delegation = transaction.cluster().limitClient().post("/transaction/delegate", fields, null);
-            registrar.recordHiddenWork();
             if (!delegation.path("status").asText().equals("PREPARING")) {
                 throw new AssentException("TXN_DECIDED", "it is " + delegation.path("status").asText(), null);
             }
-            isDelegated = true;
             hasConfirms = delegation.path("hasConfirms").asBoolean(true);
         } catch (AssentException e) {
-            if (!e.code().equals("TXN_NOT_FOUND") || registrar.isKnown()) {
-                throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because the cluster has not let "
-                        + "its caller decide");
-            }
+            throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because the cluster has not let its "
+                    + "caller decide");
         }
     }
 
-    /** For a caller that cannot write a row, and knows of no step. If it throws, its transaction must not commit. */
-    void requireAbsence() {
-        try {
-            transaction.cluster().limitClient().status(transaction.toString());
-        } catch (AssentException e) {
-            if (e.code().equals("TXN_NOT_FOUND")) {
-                return;
-            }
-            throw StepTransactions.explain(e, "transaction " + transaction + " rolls back, because a copy of a request may have "
-                    + "run a step");
-        }
-        registrar.recordHiddenWork();
-        throw new AssentException("CONFLICT", "transaction " + transaction + " rolls back, because a copy of a request has run "
-                + "a step that its response does not show", null);
-    }
-
-    /** The local transaction has committed. It waits only for confirms. */
-    void reportCommit() {
+    /** The local transaction has committed. It waits only for confirms, and returns the error for the application, or null. */
+    OutcomeUnknownException reportCommit() {
         transaction.recordEnd(true);
         if (hasConfirms || registrar.hasConfirms()) {
-            awaitConfirms();
-        } else if (isDelegated || registrar.isKnown()) {
+            String doubt = awaitConfirms();
+            return doubt == null ? null : new OutcomeUnknownException("the local transaction has committed, but the cluster "
+                    + "cannot vouch for its steps, as after a restore: " + doubt, transaction.toString(), null, null);
+        } else if (registrar.isKnown()) {
             client.postLater(CONCLUDE_PATH, describeConclusion(true));
         }
+        return null;
     }
 
     /** The local transaction has not committed, and never will. */
@@ -135,10 +115,11 @@ sealed class LocalDecision permits ProcessCall {
     }
 
     private Map<String, Object> describeConclusion(boolean committed) {
-        return Map.of("xid", transaction.toString(), "branch", branch, "committed", committed);
+        return Map.of("xid", transaction.toString(), "branch", branch(), "committed", committed);
     }
 
-    private void awaitConfirms() {
+    /** Returns why the steps may not follow the commit, or null. */
+    private String awaitConfirms() {
         ClusterTransaction cluster = transaction.cluster();
         long start = System.nanoTime();
         try {
@@ -147,11 +128,17 @@ sealed class LocalDecision permits ProcessCall {
                 state = cluster.reportEnd(CONCLUDE_PATH, describeConclusion(true));
             } while (PENDING.contains(state.path("status").asText()) && System.nanoTime() - start < AWAIT.toNanos()
                     && cluster.mayAwaitCallbacks());
+            String outcome = state.path("outcome").asText();
+            if (!outcome.isEmpty() || state.path("status").asText().matches("ROLLING_BACK|ROLLED_BACK|STOPPED")) {
+                return ("it is " + state.path("status").asText() + " " + outcome).strip();
+            }
             if (state.path("nestedCount").asInt() > 0 && state.path("status").asText().startsWith("COMMIT")) {
                 transaction.children().awaitDescendants(start);
             }
         } catch (AssentException e) {
             StepRunner.LOG.log(Level.DEBUG, "Cannot conclude " + transaction, e);
+            return e.code().equals("TXN_NOT_FOUND") ? e.getMessage() : null;
         }
+        return null;
     }
 }

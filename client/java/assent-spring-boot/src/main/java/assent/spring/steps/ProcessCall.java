@@ -131,9 +131,10 @@ final class ProcessCall extends LocalDecision {
     }
 
     @Override
-    void reportCommit() {
+    OutcomeUnknownException reportCommit() {
         transaction.recordEnd(true);
         proof = Proof.COMMITTED;
+        return null;
     }
 
     @Override

@@ -202,7 +202,7 @@ final class Processes implements SmartInitializingSingleton {
             DataSource source = runner.settings.findSource("");
             prepareDatabase(runner, source);
             return (StepCallbacks.Outcome) runner.scope.run(source, null, TransactionDefinition.ISOLATION_DEFAULT, true, () -> {
-                StepRow row = runner.scope.enterGuard(source, call.xid(), call.branch(), "cancel");
+                StepRow row = runner.scope.enterGuard(source, call.xid(), call.branch(), "cancel", false);
                 if (row.verdict() == Guard.Verdict.EMPTY) {
                     row.markCompensated();
                     CurrentStep.CURRENT.set(new CurrentStep(call.branch(), true));

@@ -71,7 +71,7 @@ record StepCallbacks(StepRunner runner, StepPostProcessor steps) {
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
                 : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
         return (Outcome) runner.scope.run(step.dataSource, null, isolation, true, () -> {
-            StepRow row = runner.scope.enterGuard(step.dataSource, call.xid(), call.branch(), call.op());
+            StepRow row = runner.scope.enterGuard(step.dataSource, call.xid(), call.branch(), call.op(), false);
             Guard.Verdict verdict = row.verdict();
             boolean isCancel = call.op().equals("cancel");
             boolean committed = verdict == Guard.Verdict.RUN;

@@ -82,6 +82,7 @@ final class StepRunner implements SmartInitializingSingleton {
         this.json = new StepJson(ValueMapper.create(settings.beans));
         this.meters = settings.beans.getBeanProvider(Meters.class).getIfAvailable(() -> Meters.NONE);
         engine.setCallerCheck(PLAIN_CALLS::explain);
+        engine.watchNesting();
         if (engine instanceof LocalEngine local) {
             local.watchManagers(settings.beans, callerRows);
         }
@@ -178,7 +179,7 @@ final class StepRunner implements SmartInitializingSingleton {
             String owner = registered != null ? registered
                     : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
             transactions.enter(attempt); // now with its owner
-            StepRow row = scope.enterGuard(step.dataSource, owner, attempt.branch, "try");
+            StepRow row = scope.enterGuard(step.dataSource, owner, attempt.branch, "try", attempt.isInCall());
             if (row.verdict() != Guard.Verdict.RUN) {
                 throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                         + owner + " has been rolled back", null);

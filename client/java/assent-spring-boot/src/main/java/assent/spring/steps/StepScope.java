@@ -123,12 +123,12 @@ final class StepScope {
     }
 
     /** Writes the guard row, as the first work of {@link #run}. Only a pool of assent notices if its transaction ends early. */
-    StepRow enterGuard(DataSource source, String xid, String branch, String op) {
+    StepRow enterGuard(DataSource source, String xid, String branch, String op, boolean isInCall) {
         Call call = describeCall(xid, branch, op);
         Connection connection = DataSourceUtils.getConnection(source);
         try {
             connection.getMetaData(); // a lazy proxy reports auto-commit until it has its connection
-            WaitingMessages.swapCall(new WaitingMessages.Running(call, connection));
+            WaitingMessages.swapCall(new WaitingMessages.Running(call, connection, isInCall));
             StepRow row = StepRow.enter(connection, call, local == null);
             if (local != null) {
                 GuardScope.open(connection); // a write through any other connection is refused from now on

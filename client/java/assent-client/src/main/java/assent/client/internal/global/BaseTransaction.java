@@ -154,10 +154,6 @@ public abstract class BaseTransaction {
         hasCalledStep |= hasStep;
     }
 
-    /** A request that may change data has returned. Its response does not show what another copy of it has done. */
-    public void noteUnsafeRequest() {
-    }
-
     /** How many calls have been marked. */
     public int countCalls() {
         return callCount;

@@ -24,7 +24,7 @@ public final class Children {
     static final long WAIT_MS = 2500;
     public static final String WAIT = "?waitMs=" + WAIT_MS;
     private static final Set<String> PENDING = Set.of("COMMITTING", "ROLLING_BACK");
-    private static final long AWAIT_NS = TimeUnit.SECONDS.toNanos(10);
+    static final long AWAIT_NS = TimeUnit.SECONDS.toNanos(10);
     private static final long FIRST_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(5);
     private static final long PAUSE_NS_MAX = TimeUnit.MILLISECONDS.toNanos(500);
 

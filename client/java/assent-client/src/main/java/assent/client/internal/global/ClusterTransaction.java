@@ -8,6 +8,7 @@ import com.fasterxml.jackson.databind.node.MissingNode;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -18,8 +19,8 @@ public final class ClusterTransaction {
     static final System.Logger LOG = System.getLogger("assent.client");
     private static final Set<String> REFUSALS = Set.of("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT");
     private static final String ROLLBACK_PATH = "/transaction/rollback";
-    /** The time for reporting the end of a transaction whose own timeout leaves less. */
-    private static final long REPORT_NS_MIN = TimeUnit.SECONDS.toNanos(1);
+    /** A transaction that only its claims begin has had no time limit, and must outlast those claims. */
+    private static final long CLAIMS_TIMEOUT_MS = 60_000;
     private static final String REQUEST_FAILED = "a request to another service ran steps and failed";
 
     private final AssentClient client;
@@ -29,6 +30,8 @@ public final class ClusterTransaction {
     private final long deadline;
     private final Nesting nesting;
     private final Children children;
+    /** The requests whose responses have shown no work, by their ids, and whether they may change data. */
+    private final Map<String, Boolean> idleRequests = new LinkedHashMap<>();
     /** Null unless its steps and requests go straight to a transaction that begins on demand. */
     private Registrar onDemand;
     /** Whether its timeout counts from that begin. */
@@ -98,6 +101,14 @@ public final class ClusterTransaction {
         return created;
     }
 
+    /** The transaction that the cluster has begun for a process's call of one step. */
+    public static ClusterTransaction createForCall(AssentClient client, String xid, String incarnation, Duration timeout) {
+        ClusterTransaction created = new ClusterTransaction(client.failFast(Registrar.NO_LIMIT), xid, "TCC", timeout);
+        created.onDemand = new Registrar(created.client, xid, incarnation);
+        created.onDemand.recordCall(null, incarnation);
+        return created;
+    }
+
     /** That of a joined request without XA branches. Within a transaction that begins on demand, it never begins itself. */
     public static ClusterTransaction createForSteps(AssentClient client, Nesting nesting, Duration timeout) {
         if (!nesting.registrar.isOnDemand()) {
@@ -141,11 +152,6 @@ public final class ClusterTransaction {
         return isOutermostOnDemand() && isTimedFromBegin && !onDemand.isKnown() ? Registrar.NO_LIMIT : remainingNanos();
     }
 
-    /** The same for reporting its end. Only a timeout of the application's own applies to that. */
-    private long limitReport() {
-        return Math.max(REPORT_NS_MIN, findOwnLimit());
-    }
-
     /** The nanoseconds that remain of the timeout of a caller without XA, or {@code Long.MAX_VALUE} if it has set none. */
     public long findOwnLimit() {
         return isOutermostOnDemand() && !isTimedFromBegin ? remainingNanos() : Registrar.NO_LIMIT;
@@ -158,13 +164,17 @@ public final class ClusterTransaction {
 
     /** Whether the application's own timeout leaves time to wait for callbacks. */
     public boolean mayAwaitCallbacks() {
-        return limitReport() / 2 >= TimeUnit.MILLISECONDS.toNanos(Children.WAIT_MS);
+        return findOwnLimit() > Children.AWAIT_NS + TimeUnit.MILLISECONDS.toNanos(Children.WAIT_MS);
     }
 
     /** Reports its end, and waits a moment for the callbacks. If the cluster is not reached, it goes on in the background. */
     public JsonNode reportEnd(String path, Map<String, Object> fields) {
-        long limit = limitReport();
+        long limit = findOwnLimit();
         long waitMs = Math.min(Children.WAIT_MS, TimeUnit.NANOSECONDS.toMillis(limit / 2));
+        if (limit <= 0) {
+            client.postLater(path, fields);
+            return MissingNode.getInstance();
+        }
         try {
             return client.failFast(limit).post(path + (nesting == null ? "?waitMs=" + waitMs : ""), fields, null);
         } catch (AssentException e) {
@@ -271,20 +281,61 @@ public final class ClusterTransaction {
     /** The cluster refuses this if the request has run a step, and afterwards refuses such a step. */
     public void claimRequest(String id) {
         if (onDemand != null) {
-            onDemand.register(Map.of("branch", id), countRemainingMs(), limitRequest());
+            onDemand.register(Map.of("branch", id), nesting == null ? Math.max(CLAIMS_TIMEOUT_MS, countRemainingMs())
+                    : countRemainingMs(), limitRequest());
         } else {
-            client.post(Registrar.STEP_PATH, Map.of("xid", xid, "branch", id));
+            limitClient().postShared(Registrar.STEP_PATH, Map.of("xid", xid, "branch", id));
         }
     }
 
-    /** Before its commit or vote. A caller repeats a request only if it can claim that, so work further on must prevent this. */
+    /** The response to this request has shown no work, which says nothing about its other copies. */
+    public void recordIdleRequest(String id, boolean mayChangeData) {
+        idleRequests.put(id, mayChangeData);
+    }
+
+    /** In a test without a cluster, the requests have gone to mocks. */
+    public void waiveClaims() {
+        idleRequests.clear();
+    }
+
+    /** Before its commit or vote: keeps the other copies of those requests from running a step, or throws if one has. */
     public void claimRequests() {
-        if (onDemand != null) {
-            onDemand.claimIdleRequests(countRemainingMs(), limitRequest());
+        if (nesting != null && nesting.formatBegun(children.hasAnyStep()).equals(Registrar.NOT_BEGUN)) {
+            return; // the caller's claim of this request bars them too
         }
-        if (onDemand != null && nesting != null && onDemand.mayHaveRemoteWork()) {
+        boolean claimsLookups = onDemand == null || onDemand.isKnown();
+        try {
+            idleRequests.forEach((id, mayChangeData) -> {
+                if (mayChangeData || claimsLookups) {
+                    claimRequest(id);
+                }
+            });
+            idleRequests.clear();
+        } catch (AssentException e) {
+            throw StepTransactions.explain(e, e.code().equals("BRANCH_EXISTS")
+                    ? "another copy of a request in transaction " + xid + " has run a step"
+                    : "the cluster has not confirmed that no copy of a request in transaction " + xid + " has run a step. Send a "
+                            + "request that runs none with Propagation.NOT_SUPPORTED");
+        }
+    }
+
+    /**
+     * The application is about to begin a transaction with this parent. If that is the one which a caller's row decides, it
+     * counts like a step that has not confirmed the announcement, and this returns true.
+     */
+    public boolean recordNested(String parent) {
+        Registrar registrar = nesting != null ? nesting.registrar : onDemand;
+        if (registrar == null || !registrar.xid().equals(parent)) {
+            return false;
+        }
+        registrar.recordWork(null, false);
+        if (nesting != null) {
             nesting.claim();
         }
+        if (!registrar.isKnown()) { // only a branch begins it
+            registrar.register(Map.of("branch", StepTransactions.makeBranch()), countRemainingMs(), limitRequest());
+        }
+        return true;
     }
 
     /**
@@ -358,15 +409,15 @@ public final class ClusterTransaction {
     }
 
     /**
-     * The rollback if it is {@link #onDemand}. That of a joined request ends the caller's transaction.
+     * The rollback if it is {@link #onDemand}. A joined request leaves that to its caller, unless it has a flag to set.
      *
      * @param callerBranch that of the caller's row, which will never commit; or null
      */
     public void rollBackOnDemand(String escape, String callerBranch) {
-        if (nesting == null ? !onDemand.mayHaveRegistered() : !nesting.hasParentSteps() && !onDemand.mayHaveRemoteWork()) {
+        if (!onDemand.mayHaveRegistered() || nesting != null && escape == null) {
             return;
         }
-        onDemand.claimUnansweredRequest(countRemainingMs(), limitReport());
+        onDemand.claimUnansweredRequest(countRemainingMs(), findOwnLimit());
         Map<String, Object> fields =
                 describeRollback(onDemand.xid(), nesting == null ? "the application rolled back" : REQUEST_FAILED, escape, true);
         fields.compute("callerBranch", (name, none) -> callerBranch);

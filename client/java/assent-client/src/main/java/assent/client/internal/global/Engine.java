@@ -43,6 +43,21 @@ public abstract class Engine {
         this.defaultTimeout = defaultTimeout;
     }
 
+    /** From now on, a nested transaction that the application begins with the client counts for the thread's transaction. */
+    public void watchNesting() {
+        client.observeNesting(parent -> {
+            BaseTransaction transaction = callingTransaction();
+            try {
+                if (transaction != null && transaction.simulation() == null && transaction.cluster().recordNested(parent)) {
+                    activeTransaction().markCall(true);
+                }
+            } catch (AssentException e) {
+                transaction.markForRollback(e);
+                throw StepTransactions.explain(e, "cannot begin a transaction within " + parent);
+            }
+        });
+    }
+
     /** The engine of the pool behind a data source, or null. A routing data source may be unable to say. */
     public static Engine findEngine(DataSource source) {
         try {

@@ -5,17 +5,20 @@ import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
+import java.util.regex.Pattern;
 
 /**
  * The link between a joined request and its caller's transaction.
  *
  * <p>A service that only has steps defers the begin of the nested transaction, and registers them at the caller's. The
- * cluster must still refuse a repeated request, so the request first claims its xid as the name of a branch.
+ * cluster must still refuse a repeated request, so the first registration here or in a further service claims the request's id.
  */
 public final class Nesting {
     /** The reason of a rollback after which the same header may come again, with credentials. */
     public static final String DECLINED = "the service has asked for the request again";
     private static final int ATTEMPTS_MAX = 5;
+    private static final String CLAIM = "xa-[0-9a-f]{32}\\.[0-9a-f]{16}";
+    private static final Pattern CLAIMS = Pattern.compile(CLAIM + "(," + CLAIM + "){0,30}");
 
     public final Invitation invitation;
     public final boolean defers;
@@ -26,13 +29,16 @@ public final class Nesting {
     private JsonNode begun;
     private String xid;
     private boolean declined;
-    private boolean claimed;
     private boolean hasParentSteps;
     private boolean mayHaveBegun;
+    private boolean followsVote;
     private AssentException refusal;
 
-    /** {@code labels} is the request's {@code Assent-Begin}, or null. */
-    public Nesting(AssentClient client, Invitation invitation, boolean defers, String labels) {
+    /** {@code labels} and {@code claims} are the request's {@code Assent-Begin} and {@code Assent-Claims}, or null. */
+    public Nesting(AssentClient client, Invitation invitation, boolean defers, String labels, String claims) {
+        if (claims != null && !CLAIMS.matcher(claims).matches()) {
+            throw new AssentException("INVALID", "Assent-Claims is malformed", null);
+        }
         this.client = client;
         this.invitation = invitation;
         this.defers = defers;
@@ -40,6 +46,7 @@ public final class Nesting {
         this.registrar = new Registrar(defers ? client.failFast(Registrar.NO_LIMIT) : client, invitation.parent(),
                 invitation.incarnation());
         registrar.parseLabels(labels);
+        registrar.setClaims(defers ? (claims == null ? "" : claims + ",") + StepTransactions.makeBranch(xid + ".") : claims);
     }
 
     /** It is final once the request has a transaction. */
@@ -61,7 +68,7 @@ public final class Nesting {
     }
 
     public boolean needsClaim() {
-        return defers && !claimed;
+        return defers && registrar.claims() != null;
     }
 
     /** Why the cluster has refused the claim, or null. */
@@ -79,23 +86,32 @@ public final class Nesting {
         return declined || !xid.equals(invitation.xid());
     }
 
+    /** The request follows the redirect of one that has voted with work, so its response stands for both. */
+    public void markFollowsVote() {
+        followsVote = true;
+    }
+
+    public boolean followsVote() {
+        return followsVote;
+    }
+
     /**
-     * The value of {@code Assent-Begun}. Null if the same header has come before, since that request may have run a step.
+     * The value of {@code Assent-Begun}.
      *
      * @param hasCalledStep a step that has failed before its registration must prevent the caller's commit too
      */
     public String formatBegun(boolean hasCalledStep) {
-        return xid.equals(invitation.xid()) ? registrar.formatBegun(mayHaveBegun || hasCalledStep) : null;
+        return registrar.formatBegun(mayHaveBegun || followsVote || hasCalledStep);
     }
 
     /** The value of {@code Assent-Announced}, or null. A nested transaction is decided only by a delegation. */
     public String formatAnnounced() {
-        return registrar.isConfirmed() && !mayHaveBegun ? registrar.query().branch() : null;
+        return registrar.isConfirmed() && !mayHaveBegun && !followsVote ? registrar.query().branch() : null;
     }
 
     /** The handler has forwarded the request with its header, and a step of that service has taken its xid. */
     public void recordForwardedStep() {
-        claimed = true;
+        registrar.setClaims(null);
         hasParentSteps = true;
     }
 
@@ -109,7 +125,7 @@ public final class Nesting {
     public JsonNode begin(long timeoutMs) {
         mayHaveBegun = true;
         claim();
-        if (!registrar.isKnown()) { // only a branch gives it the caller's labels and timeout
+        if (!registrar.isKnown() || registrar.claims() != null) { // only a branch carries the claims, labels and timeout
             register(Map.of("branch", StepTransactions.makeBranch()));
         } else if (!defers && !invitation.incarnation().isEmpty() && !invitation.incarnation().equals(
                 client.get("/transaction/status/" + Xids.encode(invitation.parent())).path("incarnation").asText())) {
@@ -154,11 +170,9 @@ public final class Nesting {
 
     private JsonNode register(Map<String, Object> branch, long limitNanos) {
         try {
-            JsonNode response = registrar.register(branch, invitation.timeoutMs(), limitNanos);
-            claimed = true;
-            return response;
+            return registrar.register(branch, invitation.timeoutMs(), limitNanos);
         } catch (AssentException e) {
-            refusal = claimed ? null : e;
+            refusal = defers && !needsClaim() ? null : e;
             throw e;
         }
     }

@@ -33,20 +33,20 @@ public final class Registrar {
     private final Map<String, String> labels = new TreeMap<>();
     /** The ids of the requests that may have registered a step, but have not voted. */
     private final Set<String> unanswered = new HashSet<>();
-    /** Those of the requests that have failed, and have left nothing. */
-    private final Set<String> idle = new HashSet<>();
 
     private String incarnation;
     private boolean isKnown;
     private long knownSince = System.nanoTime();
     private boolean hasTried;
-    private boolean hasRemoteWork;
+    /** Whether there is a step, a nested transaction, or a response that reports either. Claims are no work. */
+    private boolean hasWork;
+    /** The field {@code claims} of a joined request, until a registration has succeeded; otherwise null. */
+    private String claims;
     /** Null unless the caller announces it. */
     private CallerQuery query;
     private boolean isQueryStored;
-    /** Whether a step, or a request that counts, has not confirmed the announcement. */
+    /** Whether some of that work has not confirmed the announcement. */
     private boolean isUnconfirmed;
-    private boolean hasCountingRequest;
     private boolean hasConfirms;
 
     Registrar(AssentClient client, String xid, String incarnation) {
@@ -77,11 +77,21 @@ public final class Registrar {
 
     /** Whether this process, or a service that it has called, may have registered anything. */
     boolean mayHaveRegistered() {
-        return hasTried || mayHaveRemoteWork();
+        return hasTried || hasWork || !unanswered.isEmpty();
     }
 
-    boolean mayHaveRemoteWork() {
-        return hasRemoteWork || !unanswered.isEmpty();
+    /** Whether the caller's row must decide it. */
+    public boolean hasWork() {
+        return hasWork;
+    }
+
+    void setClaims(String text) {
+        claims = text;
+    }
+
+    /** The value of {@code Assent-Claims} in a further request, or null. */
+    public String claims() {
+        return claims;
     }
 
     /** Zero until it is known to have begun. */
@@ -104,11 +114,11 @@ public final class Registrar {
         query = announced;
     }
 
-    /** The cluster has begun the transaction as the call of a process, and has stored its query. */
+    /** The cluster has begun the transaction as the call of a process, and has stored its query unless that is null. */
     public void recordCall(CallerQuery stored, String reported) {
         query = stored;
         isQueryStored = true;
-        hasTried = true;
+        hasWork = true;
         recordBegin(reported);
     }
 
@@ -117,14 +127,9 @@ public final class Registrar {
         return query;
     }
 
-    /** Whether the query is announced, and each step and each request that counts has confirmed that. */
+    /** Whether the query is announced, and all work has confirmed that. */
     public boolean isConfirmed() {
         return query != null && !isUnconfirmed;
-    }
-
-    /** Whether a copy of a request may have begun the transaction, whatever its response has said. */
-    public boolean hasCountingRequest() {
-        return hasCountingRequest;
     }
 
     /** Whether a TCC step is known to have run, here or in a called service. */
@@ -132,9 +137,9 @@ public final class Registrar {
         return hasConfirms;
     }
 
-    /** A request counts. {@code announced} is its response's {@code Assent-Announced}, or null. */
-    public void recordCountingRequest(String announced, boolean hasRunTcc) {
-        hasCountingRequest = true;
+    /** A response reports work, or a nested transaction begins. {@code announced} is the branch that it confirms, or null. */
+    public void recordWork(String announced, boolean hasRunTcc) {
+        hasWork = true;
         isUnconfirmed |= query == null || !query.branch().equals(announced);
         hasConfirms |= hasRunTcc;
     }
@@ -145,37 +150,42 @@ public final class Registrar {
                 .map(label -> label.getKey() + "=" + Xids.encode(label.getValue())).collect(Collectors.joining("&"));
     }
 
-    /** The value of {@code Assent-Begun}. {@code hasWork}: the request has called a step, or may have its own transaction. */
-    String formatBegun(boolean hasWork) {
-        return !hasWork && !mayHaveRegistered() ? NOT_BEGUN : incarnation.isEmpty() ? BEGUN : incarnation;
+    /** The value of {@code Assent-Begun}. {@code mayHaveWork}: the request has called a step, or has its own transaction. */
+    String formatBegun(boolean mayHaveWork) {
+        return !mayHaveWork && !mayHaveRegistered() ? NOT_BEGUN : incarnation.isEmpty() ? BEGUN : incarnation;
     }
 
     /** {@code timeoutMs} applies if the branch begins the transaction. The request takes {@code limitNanos} at most. */
     JsonNode register(Map<String, Object> branch, long timeoutMs, long limitNanos) {
+        Map<String, Object> fields = describeBranch(branch, timeoutMs);
+        boolean isStep = branch.containsKey("step");
+        if (isStep && query != null && !isQueryStored) {
+            fields.putAll(query.describeAnnouncement());
+        }
+        hasTried = true;
+        JsonNode response = (limitNanos == NO_LIMIT ? client : client.failFast(limitNanos)).postShared(STEP_PATH, fields);
+        claims = null;
+        if (isStep) {
+            isQueryStored = query != null && query.branch().equals(response.path("callerBranch").textValue());
+            recordWork(isQueryStored ? query.branch() : null, branch.containsKey("confirmUrl"));
+        }
+        if (isOnDemand) {
+            recordBegin(response.path("incarnation").asText());
+        }
+        return response;
+    }
+
+    private Map<String, Object> describeBranch(Map<String, Object> branch, long timeoutMs) {
         Map<String, Object> fields = new HashMap<>(branch);
         fields.put("xid", xid);
+        fields.compute("claims", (name, none) -> claims);
         if (!incarnation.isEmpty()) {
             fields.put("incarnation", incarnation);
         } else if (isOnDemand) {
             fields.putAll(labels);
             fields.put("transactionTimeoutMs", timeoutMs);
         }
-        boolean isStep = branch.containsKey("step");
-        if (isStep && query != null && !isQueryStored) {
-            fields.putAll(query.describeAnnouncement());
-        }
-        hasTried = true;
-        AssentClient limited = limitNanos == NO_LIMIT ? client : client.failFast(limitNanos);
-        JsonNode response = isStep ? limited.postShared(STEP_PATH, fields) : limited.post(STEP_PATH, fields);
-        if (isStep) {
-            isQueryStored = query != null && query.branch().equals(response.path("callerBranch").textValue());
-            isUnconfirmed |= !isQueryStored;
-            hasConfirms |= branch.containsKey("confirmUrl");
-        }
-        if (isOnDemand) {
-            recordBegin(response.path("incarnation").asText());
-        }
-        return response;
+        return fields;
     }
 
     /** {@code reported} is the incarnation, or empty. */
@@ -193,57 +203,25 @@ public final class Registrar {
         unanswered.add(id);
     }
 
-    /** The request has failed, and has left nothing. */
-    public void recordIdleRequest(String id) {
-        unanswered.remove(id);
-        idle.add(id);
-    }
-
-    /**
-     * The request does not prevent the commit. Returns whether it may have registered anything.
-     *
-     * @param begun its response's {@code Assent-Begun}, or null
-     */
-    public boolean recordVote(String id, String begun, boolean hasRunStep) {
-        String reported = begun != null ? begun : isKnown ? BEGUN : fetchBegun(hasRunStep);
-        boolean hasWork = !reported.equals(NOT_BEGUN);
-        if (hasWork) {
-            hasRemoteWork = true;
-            recordBegin(reported.equals(BEGUN) ? "" : reported);
+    /** The request does not prevent the commit. {@code begun} is its response's {@code Assent-Begun}, or null. */
+    public void recordVote(String id, String begun) {
+        if (!NOT_BEGUN.equals(begun)) {
+            recordBegin(begun == null || begun.equals(BEGUN) ? "" : begun);
         }
         unanswered.remove(id);
-        return hasWork;
-    }
-
-    /** The cluster has the transaction, or may have it, although no response has said so. */
-    public void recordHiddenWork() {
-        hasRemoteWork = true;
-    }
-
-    private String fetchBegun(boolean mustExist) {
-        try {
-            return client.get("/transaction/status/" + xid).path("incarnation").asText();
-        } catch (AssentException e) {
-            if (mustExist || !e.code().equals("TXN_NOT_FOUND")) {
-                throw e;
-            }
-            return NOT_BEGUN;
-        }
-    }
-
-    /** Before a commit or vote: keeps the copies of failed requests from running a step. */
-    void claimIdleRequests(long timeoutMs, long limitNanos) {
-        if (isKnown) {
-            idle.forEach(id -> register(Map.of("branch", id), timeoutMs, limitNanos));
-            idle.clear();
-        }
     }
 
     /** Before a rollback: begins the transaction if need be, so that a late step finds it ended. */
     void claimUnansweredRequest(long timeoutMs, long limitNanos) {
+        if (isKnown || unanswered.isEmpty()) {
+            return;
+        }
+        Map<String, Object> claim = Map.of("branch", unanswered.iterator().next());
         try {
-            if (!isKnown && !unanswered.isEmpty()) {
-                register(Map.of("branch", unanswered.iterator().next()), timeoutMs, limitNanos);
+            if (limitNanos > 0) {
+                register(claim, timeoutMs, limitNanos);
+            } else {
+                client.postLater(STEP_PATH, describeBranch(claim, timeoutMs));
             }
         } catch (AssentException e) { // mostly because that request has begun it
             ClusterTransaction.LOG.log(Level.DEBUG, "Cannot claim a request of " + xid, e);

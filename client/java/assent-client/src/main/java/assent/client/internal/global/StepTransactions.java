@@ -80,6 +80,7 @@ public final class StepTransactions {
         private final ClusterTransaction cluster;
         private final String step;
         private String owner;
+        private boolean isInCall;
 
         private Attempt(BaseTransaction transaction, String step) {
             this.transaction = transaction;
@@ -123,10 +124,16 @@ public final class StepTransactions {
             try {
                 JsonNode response = isSimulated() ? post("/transaction/step", fields) : cluster.registerStep(fields);
                 owner = response.path("xid").asText();
+                isInCall = response.path("inCall").asBoolean();
                 return owner;
             } catch (AssentException e) {
                 throw explain(e, "cannot register the step " + step);
             }
+        }
+
+        /** After its registration: whether its transaction is the call of a process. */
+        public boolean isInCall() {
+            return isInCall;
         }
 
         public void keepResult(JsonNode result) {

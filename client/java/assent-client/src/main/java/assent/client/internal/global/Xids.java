@@ -1,10 +1,9 @@
 package assent.client.internal.global;
 
+import assent.client.internal.Hmac;
 import java.net.URLEncoder;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
-import java.security.MessageDigest;
-import java.security.NoSuchAlgorithmException;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.regex.Pattern;
@@ -34,12 +33,8 @@ public final class Xids {
 
     /** The id of a request that is sent within the request {@code id}. A copy of that one derives the same. */
     static String deriveRequestId(String id, int number) {
-        try {
-            byte[] hash = MessageDigest.getInstance("SHA-256").digest((id + "\n" + number).getBytes(StandardCharsets.US_ASCII));
-            return id.substring(0, id.length() - 16) + HexFormat.of().formatHex(hash, 0, 8);
-        } catch (NoSuchAlgorithmException e) {
-            throw new IllegalStateException(e);
-        }
+        String hash = Hmac.computeSha256((id + "\n" + number).getBytes(StandardCharsets.US_ASCII));
+        return id.substring(0, id.length() - 16) + hash.substring(0, 16);
     }
 
     private static String drawDigits() {

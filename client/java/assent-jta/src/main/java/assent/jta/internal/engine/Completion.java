@@ -109,6 +109,7 @@ public final class Completion {
         List<Branch> order = List.of();
         try {
             children.requireVotes();
+            cluster.claimRequests();
             vote(writers, readers);
             if (needsTwoPhases(writers) && !cluster.isDeferred()) {
                 order = nested ? writers : CommitOrder.arrange(writers);
