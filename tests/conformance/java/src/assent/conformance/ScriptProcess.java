@@ -1,38 +1,50 @@
 package assent.conformance;
 
+import assent.client.Guard;
 import assent.spring.steps.AssentProcess;
 import assent.spring.steps.CallFailedException;
 import assent.spring.steps.ProcessRun;
 import assent.spring.steps.Signal;
 import assent.spring.steps.SignalTimeoutException;
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Objects;
 import org.springframework.beans.factory.ObjectProvider;
 
 /** The process of the {@link Service}. */
-class ScriptProcess extends AssentProcess<JsonNode, List<String>> {
+class ScriptProcess extends AssentProcess<ScriptProcess.Input, List<String>> {
     private static final boolean HAS_CHANGED = "1".equals(System.getenv("CHANGED_CODE"));
 
     private final Journal journal;
     private final ObjectProvider<Service> service;
 
+    @JsonIgnoreProperties("retired")
+    @JsonInclude(JsonInclude.Include.NON_NULL)
+    record Input(String id, List<JsonNode> script, List<JsonNode> undoActions) {
+    }
+
     ScriptProcess(Journal journal, ObjectProvider<Service> service) {
         super("script", 1);
         this.journal = journal;
         this.service = service;
-        declareUndo(input -> journal.record(input.path("id").asText(), "unstart"));
-        declareSignal(Signal.of("paid", String.class),
-                (input, value) -> journal.record(input.path("id").asText(), "refund:" + value));
+        declareUndo(input -> {
+            journal.record(input.id, "unstart");
+            service.getObject().runActions(input.undoActions == null ? List.of() : input.undoActions);
+        });
+        declareSignal(Signal.of("paid", String.class), (input, value) -> journal.record(input.id, "refund:" + value));
+        declareHarmlessSignal(Signal.of("nudge", String.class));
         declareSignal(Signal.of("approval", String.class));
     }
 
     void runCommand(String verb, JsonNode command) {
         String xid = command.path("xid").asText();
         switch (verb) {
-            case "start" -> start(xid, command.get("input"));
+            case "start" -> start(xid, Service.JSON.convertValue(command.get("input"), Input.class));
             case "signal" -> signal(xid, findSignal(command), command.path("value").textValue(),
                     command.path("signalId").textValue());
             default -> cancel(xid, "the test cancels it");
@@ -40,11 +52,11 @@ class ScriptProcess extends AssentProcess<JsonNode, List<String>> {
     }
 
     @Override
-    protected List<String> run(ProcessRun run, JsonNode input) {
+    protected List<String> run(ProcessRun run, Input input) {
         List<String> texts = new ArrayList<>();
-        for (JsonNode operation : input.path("script")) {
+        for (JsonNode operation : input.script) {
             try {
-                texts.add(runOperation(run, input.path("id").asText(), operation));
+                texts.add(runOperation(run, input.id, operation));
             } catch (Throwable e) {
                 if (operation.path("swallow").asBoolean()) {
                     texts.add("swallowed");
@@ -63,6 +75,9 @@ class ScriptProcess extends AssentProcess<JsonNode, List<String>> {
     private String runOperation(ProcessRun run, String id, JsonNode operation) {
         return switch (operation.path("op").asText()) {
             case "call" -> runCall(run, id, operation);
+            case "step" -> Objects.requireNonNullElse(limitRun(run, operation).step(operation.path("name").asText(), String.class,
+                    () -> service.getObject().runStep(operation.get("action"))), "stepped");
+            case "refuse" -> throw new Guard.Refusal("the process was told to refuse");
             case "wait" -> operation.has("timeoutMs") ? run.await(findSignal(operation), readDuration(operation, "timeoutMs"))
                     : run.await(findSignal(operation));
             case "sleep" -> {
@@ -79,13 +94,17 @@ class ScriptProcess extends AssentProcess<JsonNode, List<String>> {
 
     private String runCall(ProcessRun run, String id, JsonNode operation) {
         String name = HAS_CHANGED ? "second" : operation.path("name").asText();
-        ProcessRun timed = operation.has("timeoutMs") ? run.withTimeout(readDuration(operation, "timeoutMs")) : run;
-        ProcessRun limited = operation.has("retryMs") ? timed.withRetryLimit(readDuration(operation, "retryMs")) : timed;
-        return limited.call(name, String.class, () -> {
+        return limitRun(run, operation).call(name, String.class, () -> {
             journal.record(id, "call:" + name);
             service.getObject().runActions(operation.path("actions"));
-            return "done:" + name;
+            return operation.has("resultBytes") ? "x".repeat(operation.get("resultBytes").asInt())
+                    : operation.path("result").asText("done:" + name);
         });
+    }
+
+    private static ProcessRun limitRun(ProcessRun run, JsonNode operation) {
+        ProcessRun timed = operation.has("timeoutMs") ? run.withTimeout(readDuration(operation, "timeoutMs")) : run;
+        return operation.has("retryMs") ? timed.withRetryLimit(readDuration(operation, "retryMs")) : timed;
     }
 
     private static Signal<String> findSignal(JsonNode fields) {

@@ -48,7 +48,7 @@ import org.springframework.web.client.RestClient;
 @RestController
 class Service {
     private static final System.Logger LOG = System.getLogger("service");
-    private static final JsonMapper JSON = JsonMapper.builder().disable(FAIL_ON_UNKNOWN_PROPERTIES).build();
+    static final JsonMapper JSON = JsonMapper.builder().disable(FAIL_ON_UNKNOWN_PROPERTIES).build();
 
     private final Journal journal;
     private final JdbcTemplate sql;
@@ -178,7 +178,7 @@ class Service {
         }, (connection, step) -> journal.record(step.payload().path("id").asText(), "compensation"));
     }
 
-    void runActions(JsonNode actions) {
+    void runActions(Iterable<JsonNode> actions) {
         for (JsonNode action : actions) {
             try {
                 runAction(action);

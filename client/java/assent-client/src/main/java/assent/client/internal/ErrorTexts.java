@@ -19,8 +19,14 @@ public final class ErrorTexts {
     }
 
     /** The error itself and its causes, the innermost last. */
-    public static List<Throwable> listCauses(Throwable error) {
+    private static List<Throwable> listCauses(Throwable error) {
         return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX).toList();
+    }
+
+    /** The error itself or the first of its causes that has one of these types, or null. */
+    public static Throwable findCause(Throwable error, Class<?>... types) {
+        return listCauses(error).stream().filter(each -> Stream.of(types).anyMatch(type -> type.isInstance(each))).findFirst()
+                .orElse(null);
     }
 
     /** The message of the error and that of its innermost cause, without the parameters of a statement. */

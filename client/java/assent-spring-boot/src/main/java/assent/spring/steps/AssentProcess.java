@@ -13,8 +13,12 @@ import org.springframework.core.GenericTypeResolver;
 import org.springframework.util.Assert;
 
 /**
- * A function that may run for months, and whose work is undone if it throws or is cancelled. Extend this class in a singleton
- * bean, and declare the signals and the undo in its constructor.
+ * A function that may run for months. Extend this class in a singleton bean, and declare the signals and the undo in its
+ * constructor.
+ *
+ * <p>Its work is undone if it is cancelled, or if the function throws {@link assent.client.Guard.Refusal},
+ * {@link CallFailedException} or {@link SignalTimeoutException}, also as a cause. Any other exception stops it until its code is
+ * corrected.
  *
  * <p>Within a transaction, {@link #start}, {@link #signal} and {@link #cancel} write a row of the outbox, and so take effect if
  * and only if that transaction commits. Otherwise they send a request to the cluster.
@@ -33,7 +37,12 @@ public abstract class AssentProcess<I, R> {
     private Processes processes;
 
     /** {@code undo} is null if there is none. */
-    record Declared<I, V>(Signal<V> signal, BiConsumer<I, V> undo) {
+    record Declared<I, V>(Signal<V> signal, BiConsumer<I, V> undo, boolean isHarmless) {
+        /** Its fields in a request to the cluster. */
+        Map<String, Object> describe() {
+            return isHarmless ? Map.of("name", signal.name, "hasUndo", false, "harmless", true)
+                    : Map.of("name", signal.name, "hasUndo", undo != null);
+        }
     }
 
     /** {@code name} is unique in the service, and has up to 100 letters, digits and {@code ._-}. */
@@ -54,7 +63,7 @@ public abstract class AssentProcess<I, R> {
      */
     protected abstract R run(ProcessRun run, I input) throws Exception;
 
-    /** Declares what undoes the work of the transaction that starts the process. It runs last, in a transaction of its own. */
+    /** Declares what undoes the work of the transaction that starts the process. It runs last, and may call steps. */
     protected final void declareUndo(Consumer<I> undoStart) {
         undo = Objects.requireNonNull(undoStart, "undoStart");
     }
@@ -66,11 +75,20 @@ public abstract class AssentProcess<I, R> {
 
     /** Declares a signal. Its undo runs if the process rolls back, or does not use it, and gets the input and the value. */
     protected final <V> void declareSignal(Signal<V> signal, BiConsumer<I, V> undoSignal) {
-        Assert.isNull(signals.putIfAbsent(signal.name, new Declared<>(signal, undoSignal)),
-                () -> "the process " + name + " declares the signal " + signal + " twice");
+        addSignal(new Declared<>(signal, undoSignal, false));
     }
 
-    /** Starts a process, unless one of this name already has the id. The id has up to 120 bytes. */
+    /** Declares a signal that needs no undo, such as an approval. An unused one is discarded. */
+    protected final <V> void declareHarmlessSignal(Signal<V> signal) {
+        addSignal(new Declared<>(signal, null, true));
+    }
+
+    private void addSignal(Declared<I, ?> declared) {
+        Assert.isNull(signals.putIfAbsent(declared.signal.name, declared),
+                () -> "the process " + name + " declares the signal " + declared.signal + " twice");
+    }
+
+    /** Starts a process with an id of up to 120 bytes. Only a repetition of the same start may use that id again. */
     public void start(String id, I input) {
         requireBean().start(this, id, input);
     }
@@ -90,12 +108,12 @@ public abstract class AssentProcess<I, R> {
         requireBean().cancel(id, reason);
     }
 
-    /** The progress and the result. The error is {@code TXN_NOT_FOUND} until the cluster has read the row of its start. */
+    /** The progress and the result. The error is {@code TXN_NOT_FOUND} unless its start has committed. */
     public ProcessStatus<R> status(String id) {
         return status(id, Duration.ZERO);
     }
 
-    /** The same once the process has ended or needs an operator, or after {@code wait}. It also waits for that row. */
+    /** The same once the process has ended or needs an operator, or after {@code wait}. It also waits for its start. */
     public ProcessStatus<R> status(String id, Duration wait) {
         return requireBean().fetchStatus(this, id, wait);
     }

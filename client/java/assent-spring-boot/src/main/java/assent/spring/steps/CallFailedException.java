@@ -9,7 +9,7 @@ public final class CallFailedException extends RuntimeException {
         this.isRefused = isRefused;
     }
 
-    /** Whether the call has thrown {@link assent.client.Guard.Refusal}. Otherwise it has failed until its limit for retries. */
+    /** Whether the call or one of its steps has thrown {@link assent.client.Guard.Refusal}. */
     public boolean isRefused() {
         return isRefused;
     }

@@ -43,6 +43,8 @@ final class CallerLink implements TransactionSynchronization {
     private ObjectNode payload;
     /** Null unless it is a caller that has needed one. */
     private CallerRow row;
+    /** The table of that row. Null unless it is the call of a process. */
+    private String callTable;
     /** Null unless it is the transaction of a step or callback. */
     private StepRow stepRow;
     private Connection connection;
@@ -135,11 +137,12 @@ final class CallerLink implements TransactionSynchronization {
     }
 
     /** The cluster has begun that transaction, and knows its query. */
-    void beginCall(ProcessCall call) {
-        payload = call.payload;
+    void beginCall(LocalDecision call, ObjectNode queryPayload, StepDatabases.Database database) {
+        payload = queryPayload;
+        callTable = database.table();
         begin(call);
         decision.transaction.setCallListener(this::noteWork);
-        engine.rows().requireDatabase(call.database, listener.source(), connection);
+        engine.rows().requireDatabase(database, listener.source(), connection);
         installBarrier();
     }
 
@@ -165,7 +168,7 @@ final class CallerLink implements TransactionSynchronization {
     }
 
     /** Gives it a global transaction of its own, without a request. That is a new one unless {@code call} is given. */
-    private void begin(ProcessCall call) {
+    private void begin(LocalDecision call) {
         if (!(TransactionSynchronizationManager.getResource(listener.source()) instanceof ConnectionHolder holder)) {
             throw new IllegalStateException("the transaction manager does not share its connection: give it a JpaDialect");
         }
@@ -219,8 +222,8 @@ final class CallerLink implements TransactionSynchronization {
             commitAtCluster();
             return;
         }
-        if (row == null && decision instanceof ProcessCall call) { // without a step or request, there is nothing to prove
-            row = CallerRow.insert(connection, call.database.table(), global.toString(), call.branch(), call.encodeResult());
+        if (row == null && callTable != null) { // without a step or request, there is nothing to prove
+            row = CallerRow.insert(connection, callTable, global.toString(), decision.branch(), decision.encodeResult());
         } else {
             openRow();
             row.finish(global.countCalls(), decision.encodeResult()); // before the delegation, so a query waits for its lock

@@ -23,6 +23,8 @@ import org.springframework.util.Assert;
 
 /** Finds the table for each {@link CallerRow}, and answers the cluster's query for that row. */
 record CallerRows(StepRunner runner) {
+    /** The member of a query's payload which says that the row has a result. */
+    static final String HAS_RESULT = "hasResult";
     private static final int STILL_RUNNING = 425;
     private static final int QUERY_ATTEMPTS = 5;
     private static final long QUERY_SECONDS = 10;
@@ -129,14 +131,14 @@ record CallerRows(StepRunner runner) {
                     int status = Guard.unsigned(new SingleConnectionDataSource(connection, true)).handle("POST", "",
                             Map.of("Assent-Xid", call.xid(), "Assent-Branch", call.branch(), "Assent-Op", "query")::get,
                             new byte[0], null);
-                    if (status != 200 || !payload.has(ProcessCall.HAS_RESULT)) {
+                    if (status != 200 || !payload.has(HAS_RESULT)) {
                         return new Answer(status, null);
                     }
                     if (!connection.getAutoCommit()) { // its snapshot may precede the caller's commit
                         connection.commit();
                     }
                 }
-                String column = payload.has(ProcessCall.HAS_RESULT) ? "result" : "null";
+                String column = payload.has(HAS_RESULT) ? "result" : "null";
                 List<String> row = Queries.findRow(connection, "select " + column
                         + " from assent_branch where xid = ? and branch = ? and state = 1", call.xid(), call.branch());
                 Assert.state(row != null, "the caller ran in another database than that of the service which its query has "

@@ -16,7 +16,7 @@ import java.util.Map;
 import java.util.Set;
 
 /** A global transaction that the commit of a local one decides. docs/reference/core-protocol.md has the protocol. */
-sealed class LocalDecision permits ProcessCall {
+class LocalDecision {
     private static final String CONCLUDE_PATH = "/transaction/conclude";
     private static final Set<String> PENDING = Set.of("PREPARING", "COMMITTING");
     private static final Duration AWAIT = Duration.ofSeconds(10);

@@ -8,8 +8,10 @@ import assent.client.internal.global.ClusterTransaction;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.EscapeLog;
 import assent.client.internal.global.Nesting;
+import assent.client.internal.jdbc.ServerWrites;
 import assent.spring.internal.LocalManagers;
 import assent.spring.internal.pools.SparePools;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -99,6 +101,15 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         return new CallerTransaction(cluster, escapeLog);
     }
 
+    /** That of a process's call of one step, which the cluster has begun. {@code timeout} is null for the default. */
+    CallerTransaction createForCall(String xid, String incarnation, Duration timeout) {
+        CallerTransaction call = new CallerTransaction(
+                ClusterTransaction.createForCall(client(), xid, incarnation, timeout == null ? defaultTimeout() : timeout),
+                escapeLog);
+        call.markDecidedByCaller();
+        return call;
+    }
+
     /** The level of the {@link SparePools} of which this thread holds no connection. */
     int findSpareLevel() {
         int level = 1;
@@ -147,6 +158,16 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         return request.get();
     }
 
+    /** Runs the work like a joined request, whose steps and requests belong to the call that a process has begun. */
+    Object runInCall(CallerTransaction call, ServerWrites.Execution work) throws Throwable {
+        request.set(call);
+        try {
+            return work.run();
+        } finally {
+            request.remove();
+        }
+    }
+
     @Override
     public boolean reclaimRequest(BaseTransaction joined) {
         return request.get() == joined;
@@ -171,10 +192,10 @@ public final class LocalEngine extends Engine implements AutoCloseable {
     }
 
     /** Makes the thread's new transaction the call of a process. */
-    void beginCall(ProcessCall call) {
+    void beginCall(LocalDecision call, ObjectNode payload, StepDatabases.Database database) {
         CallerLink link = findLink();
         Assert.state(link != null && link.findOwn() == null, "a process needs a transaction manager with synchronization");
-        link.beginCall(call);
+        link.beginCall(call, payload, database);
     }
 
     /** The row's last statement is that of the thread's transaction. */

@@ -1,10 +1,9 @@
 package assent.spring.steps;
 
-import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
-import assent.client.internal.ErrorTexts;
+import assent.client.internal.JsonLimits;
 import assent.client.internal.global.CallerQuery;
-import assent.client.internal.global.FailedStep;
+import assent.spring.steps.LocalDecision.Proof;
 import com.fasterxml.jackson.core.json.JsonWriteFeature;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectWriter;
@@ -12,100 +11,102 @@ import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
 import java.lang.reflect.UndeclaredThrowableException;
-import java.time.Duration;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
-import java.util.function.Supplier;
+import java.util.function.BiFunction;
 import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.util.Assert;
 
-/** One attempt of a process's call: a caller whose transaction the {@link Replay} begins, and whose end that reports. */
-final class ProcessCall extends LocalDecision {
-    /** The member of a query's payload which says that the row has a result. */
-    static final String HAS_RESULT = "hasResult";
+/** The attempt of a call that is a caller: the row of its local transaction has the result, and decides. */
+final class ProcessCall implements CallAttempt {
     /** MySQL's driver replaces the characters that its connection lacks. */
-    private static final ObjectWriter ASCII = new JsonMapper().writer().with(JsonWriteFeature.ESCAPE_NON_ASCII);
+    private static final ObjectWriter ASCII =
+            new JsonMapper(JsonLimits.createFactory()).writer().with(JsonWriteFeature.ESCAPE_NON_ASCII);
 
-    /** That of the query. */
-    final ObjectNode payload;
-    final StepDatabases.Database database;
     private final StepRunner runner;
-    private final DataSource source;
+    private final LocalEngine engine;
     private final String name;
     private final Limits limits;
-    private final CallerQuery query;
-    private Supplier<JsonNode> encoder;
+    private final Type type;
+    private final Callable<?> work;
+    /** Null until the cluster has begun the attempt. */
+    private Decision decision;
+    private Object value;
     private JsonNode result;
-    private Throwable error;
-    /** Once its row may exist, only the link knows its end. */
+    private boolean isUnstorable;
+    /** Once its row may exist, only the link knows its end. An exception does not, since a listener's may follow the commit. */
     private Proof proof = Proof.ROLLED_BACK;
 
-    /** Each is null for its default. */
-    record Limits(Duration timeout, Duration retry) {
-    }
-
-    private ProcessCall(StepRunner runner, DataSource source, StepDatabases.Database database, String name, Limits limits) {
-        super(runner.engine.client(), ((LocalEngine) runner.engine).createTransaction(limits.timeout));
+    ProcessCall(StepRunner runner, String name, Limits limits, Type type, Callable<?> work) {
         this.runner = runner;
-        this.source = source;
-        this.database = database;
+        this.engine = (LocalEngine) runner.engine;
         this.name = name;
         this.limits = limits;
-        this.payload = runner.callerRows.describeCaller().put(HAS_RESULT, true);
-        runner.callerRows.describeDatabase(payload, source, database.catalog(), database.identity());
-        this.query = runner.callerRows.describeQuery(this, payload);
+        this.type = type;
+        this.work = work;
     }
 
-    static ProcessCall prepare(StepRunner runner, String name, Limits limits) {
+    @Override
+    public End run(BiFunction<String, Map<String, Object>, JsonNode> advance) {
         DataSource source = runner.settings.findSource("");
-        return new ProcessCall(runner, source, Processes.prepareDatabase(runner, source), name, limits);
-    }
-
-    /** The field {@code call} of its request. */
-    Map<String, Object> describeBegin() {
-        Map<String, Object> fields = new HashMap<>(query.describeDelegation());
-        fields.putAll(Map.of("name", name, "xid", transaction.toString()));
-        fields.put("timeoutMs", transaction.cluster().timeout().toMillis());
-        fields.compute("retryMs", (field, none) -> limits.retry == null ? null : Math.max(1, limits.retry.toMillis()));
-        return fields;
-    }
-
-    /** Afterwards {@link #proof} says how it has ended. An exception does not, since a listener's may follow the commit. */
-    void run(String incarnation, Type type, Callable<?> work) {
-        LocalEngine engine = (LocalEngine) runner.engine;
+        StepDatabases.Database database = Processes.prepareDatabase(runner, source);
+        TransactionTemplate template = new TransactionTemplate(engine.findManager(source));
+        template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        if (limits.timeout() != null) {
+            template.setTimeout(Math.clamp(Math.ceilDiv(limits.timeout().toMillis(), 1000), 1, Integer.MAX_VALUE));
+        }
+        Throwable error = null;
         try {
-            transaction.cluster().onDemand().recordCall(query, incarnation);
-            TransactionTemplate template = new TransactionTemplate(engine.findManager(source));
-            template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
-            if (limits.timeout != null) {
-                template.setTimeout(Math.clamp(Math.ceilDiv(limits.timeout.toMillis(), 1000), 1, Integer.MAX_VALUE));
-            }
             template.executeWithoutResult(status -> {
-                engine.beginCall(this);
-                Object value = runWork(work);
-                encoder = () -> runner.json.encodeValue("result of the call " + name, type, value);
+                // A lazy proxy takes its connection only now, and the attempt's timeout must not include that wait.
+                StepScope.translate(() -> DataSourceUtils.getConnection(source).getMetaData());
+                begin(source, database, advance);
+                value = runWork();
             });
         } catch (RuntimeException | Error e) {
+            if (decision == null) {
+                throw e;
+            }
             error = e instanceof UndeclaredThrowableException wrapper ? Objects.requireNonNullElse(wrapper.getCause(), e) : e;
-            StepRunner.LOG.log(proof == Proof.ROLLED_BACK && findRefusal(e) != null ? Level.DEBUG : Level.WARNING, "The call "
-                    + name + " has " + (proof == Proof.COMMITTED ? "thrown after its commit" : "failed") + " in transaction "
-                    + transaction, error);
         }
+        Map<String, Object> identity = Map.of("xid", decision.transaction.toString(), "branch", decision.branch());
+        End end = switch (proof) {
+            case COMMITTED -> End.ofCommit(identity, result);
+            case ROLLED_BACK -> End.ofFailure(identity, decision.transaction, error, isUnstorable);
+            default -> null;
+        };
+        CallAttempt.logError(name, decision.transaction, end, error);
+        return end;
     }
 
-    private Object runWork(Callable<?> work) {
+    private void begin(DataSource source, StepDatabases.Database database,
+            BiFunction<String, Map<String, Object>, JsonNode> advance) {
+        Decision opening = new Decision();
+        ObjectNode payload = runner.callerRows.describeCaller().put(CallerRows.HAS_RESULT, true);
+        runner.callerRows.describeDatabase(payload, source, database.catalog(), database.identity());
+        CallerQuery query = runner.callerRows.describeQuery(opening, payload);
+        Map<String, Object> fields = limits.describe(name, engine.defaultTimeout());
+        fields.putAll(query.describeDelegation());
+        fields.put("xid", opening.transaction.toString());
+        String incarnation = advance.apply("call", fields).path("incarnation").asText();
+        decision = opening;
+        decision.transaction.cluster().onDemand().recordCall(query, incarnation);
+        engine.beginCall(decision, payload, database);
+    }
+
+    private Object runWork() {
         try {
-            Object value = work.call();
-            Assert.state(value == null || !StepMethod.isDeferred(value.getClass()), () -> "the call " + name + " has returned a "
-                    + value.getClass().getSimpleName() + ", but its work must have ended when it returns");
-            return value;
+            Object returned = work.call();
+            isUnstorable = returned != null && StepMethod.isDeferred(returned.getClass());
+            Assert.state(!isUnstorable, () -> "the call " + name + " has returned a " + returned.getClass().getSimpleName()
+                    + " as its result, but its work must have ended when it returns");
+            return returned;
         } catch (RuntimeException e) {
             throw e;
         } catch (Exception e) {
@@ -113,77 +114,49 @@ final class ProcessCall extends LocalDecision {
         }
     }
 
-    /** It follows the last flush, which may generate the id of a returned entity. */
-    @Override
-    String encodeResult() {
-        result = encoder.get();
-        proof = Proof.NONE;
-        try {
-            return ASCII.writeValueAsString(Map.of("value", result));
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
+    /** The run reports its end, in place of a conclusion or rollback. */
+    private final class Decision extends LocalDecision {
+        Decision() {
+            super(engine.client(), engine.createTransaction(limits.timeout()));
         }
-    }
 
-    @Override
-    boolean needsDelegation() {
-        return false;
-    }
-
-    @Override
-    OutcomeUnknownException reportCommit() {
-        transaction.recordEnd(true);
-        proof = Proof.COMMITTED;
-        return null;
-    }
-
-    @Override
-    void reportRollback() {
-        transaction.recordEnd(false);
-        proof = Proof.ROLLED_BACK;
-    }
-
-    @Override
-    OutcomeUnknownException reportDoubt() {
-        transaction.recordEnd(false);
-        return new OutcomeUnknownException("the local commit has not been confirmed, and its row cannot be read. The process "
-                + "will follow its result", transaction.toString(), null, null);
-    }
-
-    Proof proof() {
-        return proof;
-    }
-
-    JsonNode result() {
-        return result;
-    }
-
-    /** The field {@code committed}. */
-    Map<String, Object> describeCommit() {
-        return Map.of("xid", transaction.toString(), "branch", branch(), "result", result);
-    }
-
-    /** The field {@code failed}. */
-    Map<String, Object> describeFailure() {
-        Throwable refusal = findRefusal(error);
-        Map<String, Object> fields = new HashMap<>(Map.of("xid", transaction.toString(), "branch", branch(),
-                "message", error == null ? "the call was rolled back" : describeError(error), "refused", refusal != null));
-        FailedStep step = transaction.children().failedStep();
-        if (step != null) {
-            fields.putAll(Map.of("failedBranch", step.branch(), "failure", step.message()));
+        /** It follows the last flush, which may generate the id of a returned entity. */
+        @Override
+        String encodeResult() {
+            try {
+                result = runner.json.encodeValue("result of the call " + name, type, value);
+                proof = Proof.NONE;
+                return ASCII.writeValueAsString(Map.of("value", result));
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
+            } finally {
+                isUnstorable = result == null;
+            }
         }
-        if (transaction.flagRollback() != null) {
-            fields.put("outcome", "HEURISTIC");
+
+        @Override
+        boolean needsDelegation() {
+            return false;
         }
-        return fields;
-    }
 
-    /** The error or its cause that is a refusal, or null. */
-    static Throwable findRefusal(Throwable error) {
-        return ErrorTexts.listCauses(error).stream().filter(Guard.Refusal.class::isInstance).findFirst().orElse(null);
-    }
+        @Override
+        OutcomeUnknownException reportCommit() {
+            transaction.recordEnd(true);
+            proof = Proof.COMMITTED;
+            return null;
+        }
 
-    static String describeError(Throwable error) {
-        return FailedStep.limitMessage(ErrorTexts.describe(Objects.requireNonNullElse(findRefusal(error), error)));
+        @Override
+        void reportRollback() {
+            transaction.recordEnd(false);
+            proof = Proof.ROLLED_BACK;
+        }
+
+        @Override
+        OutcomeUnknownException reportDoubt() {
+            transaction.recordEnd(false);
+            return new OutcomeUnknownException("the local commit has not been confirmed, and its row cannot be read. The "
+                    + "process will follow its result", transaction.toString(), null, null);
+        }
     }
 }

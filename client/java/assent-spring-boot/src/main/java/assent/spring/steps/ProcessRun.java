@@ -13,7 +13,7 @@ import org.springframework.util.Assert;
  */
 public final class ProcessRun {
     private final Replay replay;
-    private final ProcessCall.Limits limits;
+    private final CallAttempt.Limits limits;
 
     /** The code of a call without a result. */
     @FunctionalInterface
@@ -21,7 +21,7 @@ public final class ProcessRun {
         void run() throws Exception;
     }
 
-    ProcessRun(Replay replay, ProcessCall.Limits limits) {
+    ProcessRun(Replay replay, CallAttempt.Limits limits) {
         this.replay = replay;
         this.limits = limits;
     }
@@ -42,11 +42,12 @@ public final class ProcessRun {
     }
 
     /**
-     * Runs the work in a new transaction, whose steps are compensated if the process rolls back. Work that throws
-     * {@link assent.client.Guard.Refusal} fails at once, and after any other exception it is repeated.
+     * Runs the work in a new transaction, whose steps are compensated if the process rolls back. The call fails at once if
+     * the work throws {@link assent.client.Guard.Refusal}, or if a step of any service does. After any other exception its steps
+     * are compensated, and it is repeated.
      *
      * @param name identifies the call in the journal
-     * @throws CallFailedException after a refusal, or at the limit for retries
+     * @throws CallFailedException after a refusal, or at the limit of {@link #withRetryLimit}
      */
     public void call(String name, Work work) {
         call(name, Void.class, () -> {
@@ -65,16 +66,39 @@ public final class ProcessRun {
         return replay.call(name, type.getType(), work, limits);
     }
 
+    /**
+     * Calls one step, such as a charge at a payment provider. All attempts have the same {@link CurrentStep#id} and the
+     * arguments of the first, and nothing is compensated between them. It fails and is repeated like {@link #call}.
+     *
+     * @param step code that calls exactly one {@link SagaStep} or {@link TccStep}, and does nothing else
+     */
+    public void step(String name, Work step) {
+        step(name, Void.class, () -> {
+            step.run();
+            return null;
+        });
+    }
+
+    /** The same with the step's result, which the function gets from its stored JSON. */
+    public <T> T step(String name, Class<T> type, Callable<T> step) {
+        return replay.callStep(name, type, step, limits);
+    }
+
+    /** The same for a generic type, such as {@code List<String>}. */
+    public <T> T step(String name, ParameterizedTypeReference<T> type, Callable<T> step) {
+        return replay.callStep(name, type.getType(), step, limits);
+    }
+
     /** The same run, in which each attempt of a call has this timeout in place of {@code assent.transaction-timeout}. */
     public ProcessRun withTimeout(Duration timeout) {
         Assert.isTrue(timeout.toMillis() > 0, "timeout: it must be positive");
-        return new ProcessRun(replay, new ProcessCall.Limits(timeout, limits.retry()));
+        return new ProcessRun(replay, new CallAttempt.Limits(timeout, limits.retry()));
     }
 
-    /** The same run, in which a failing call is repeated for this long in place of six hours. */
+    /** The same run, in which a failing call is repeated only for this long, and not until it succeeds. */
     public ProcessRun withRetryLimit(Duration limit) {
         Assert.isTrue(!limit.isNegative(), "limit: it must not be negative");
-        return new ProcessRun(replay, new ProcessCall.Limits(limits.timeout(), limit));
+        return new ProcessRun(replay, new CallAttempt.Limits(limits.timeout(), limit));
     }
 
     /** Returns the value of the oldest unused signal of this name, however long that takes. */

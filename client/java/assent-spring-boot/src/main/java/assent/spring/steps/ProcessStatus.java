@@ -10,7 +10,7 @@ import java.util.Set;
  * @param <R> the type of its result
  * @param status {@code ACTIVE} until it is decided, and at its end {@code COMMITTED} or {@code ROLLED_BACK}
  * @param outcome such as {@code HEURISTIC}, if an operator must look at it
- * @param result null until the function has returned
+ * @param result null until the function has returned, and if an operator has finished the process
  * @param journal the calls, waits and sleeps that have ended
  * @param current the one that is open, or null
  * @param reason why it is rolled back

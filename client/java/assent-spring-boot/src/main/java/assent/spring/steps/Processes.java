@@ -8,6 +8,7 @@ import assent.client.StepRow;
 import assent.client.internal.global.FailedStep;
 import assent.client.internal.global.Xids;
 import assent.spring.internal.outbox.ProcessRows;
+import assent.spring.internal.pools.SparePools;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
@@ -17,13 +18,13 @@ import java.time.Instant;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Function;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.SmartInitializingSingleton;
-import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.Assert;
 import org.springframework.util.function.SingletonSupplier;
@@ -33,6 +34,9 @@ final class Processes implements SmartInitializingSingleton {
     /** The name under which a service receives those callbacks, as if it were a step. */
     static final String NAME = "assent-process";
 
+    static final String LACKS_COLUMN = "processes need a column for their results. Run: alter table assent_branch add column "
+            + "result text, or mediumtext on MariaDB and MySQL";
+    private static final int DEFAULT_SLOTS = 10;
     private static final Pattern VALID_NAME = Pattern.compile("[A-Za-z0-9._-]{1,100}");
     private static final int ID_BYTES_MAX = 120;
     private static final int CONTEXT_BYTES_MAX = 4 << 10;
@@ -44,10 +48,13 @@ final class Processes implements SmartInitializingSingleton {
     private final AssentClient client;
     private final Map<String, AssentProcess<?, ?>> declared = new ConcurrentHashMap<>();
     private final SingletonSupplier<ProcessRows> outbox;
+    private final SingletonSupplier<Semaphore> slots;
 
     Processes(StepRunner runner) {
         this.runner = runner;
-        this.client = runner.engine.client();
+        this.client = runner.engine.client().failFast(Long.MAX_VALUE);
+        this.slots = SingletonSupplier.of(() ->
+                new Semaphore(SparePools.findSize(runner.settings.findSource(""), DEFAULT_SLOTS), true));
         this.outbox = SingletonSupplier.of(() -> runner.settings.beans.getBeanProvider(ProcessRows.class).getIfUnique(() -> {
             throw new IllegalStateException("within a transaction, a process is started, signalled and cancelled through the "
                     + "outbox: set assent.outbox-resource, or make one Outbox bean @Primary");
@@ -93,7 +100,7 @@ final class Processes implements SmartInitializingSingleton {
                 .put("signingKey", runner.transactions.deriveKeys(NAME, id).getFirst());
         request.set("input", runner.json.encodeValue("input of the process " + process.name, process.inputType, input));
         ArrayNode signals = request.putArray("signals");
-        process.signals.forEach((name, each) -> signals.addObject().put("name", name).put("hasUndo", each.undo() != null));
+        process.signals.values().forEach(each -> signals.addPOJO(each.describe()));
         ObjectNode context = runner.callerRows.describeCaller();
         CallerLocale.store(context);
         if (countBytes(context.toString()) > CONTEXT_BYTES_MAX) {
@@ -109,7 +116,8 @@ final class Processes implements SmartInitializingSingleton {
 
     <V> void signal(AssentProcess<?, ?> process, String id, Signal<V> signal, V value, String signalId) {
         AssentProcess.Declared<?, ?> own = process.findSignal(signal.name);
-        ObjectNode request = describeRequest(id).put("name", signal.name).put("hasUndo", own.undo() != null);
+        ObjectNode request = describeRequest(id);
+        own.describe().forEach(request::putPOJO);
         request.set("value", runner.json.encodeValue("value of the signal " + signal, own.signal().type, value));
         if (signalId != null) {
             request.put("id", checkId("signalId", signalId));
@@ -139,7 +147,8 @@ final class Processes implements SmartInitializingSingleton {
 
     private void submit(String verb, ObjectNode request) {
         if (TransactionSynchronizationManager.isActualTransactionActive()) {
-            outbox.obtain().writeProcessRow(verb, request.get("xid").asText(), request.toString());
+            outbox.obtain().writeProcessRow(verb, request.get("xid").asText(),
+                    new String(runner.json.format(request), StandardCharsets.UTF_8));
         } else {
             client.post("/process/" + verb, request.propertyStream().collect(Collectors.toMap(Map.Entry::getKey,
                     field -> field.getValue().isTextual() ? field.getValue().asText() : field.getValue())));
@@ -179,12 +188,20 @@ final class Processes implements SmartInitializingSingleton {
                 entry.path("outcome").asText(), entry.hasNonNull(time) ? Instant.ofEpochMilli(entry.get(time).asLong()) : null);
     }
 
-    /** After an exception the callback is to be repeated. */
-    void run(String xid, String incarnation, JsonNode body) {
+    /** Why this instance must not run the code of the callback with this body, or null. */
+    static String findMismatch(AssentProcess<?, ?> process, JsonNode body) {
+        return process == null ? "this service has no process " + body.path("name").asText()
+                : body.path("version").asInt() <= process.version ? null
+                : "the process has the version " + body.path("version") + ", but this instance declares the version "
+                        + process.version;
+    }
+
+    /** Returns false if the instance is too busy. After an exception the callback is to be repeated. */
+    boolean run(String xid, String incarnation, JsonNode body) {
         Runnable resetLocale = CallerLocale.restore(body.path("context"));
         try {
             runner.settings.restoreContexts(NAME, body.path("context"));
-            new Replay(runner, xid, incarnation, body).run(declared.get(body.path("name").asText()));
+            return new Replay(runner, slots.obtain(), xid, incarnation, body).run(declared.get(body.path("name").asText()));
         } finally {
             resetLocale.run();
             runner.settings.clearContexts();
@@ -192,16 +209,16 @@ final class Processes implements SmartInitializingSingleton {
     }
 
     /** Undoes a start or a signal, once. After an exception the callback is to be repeated. */
-    StepCallbacks.Outcome undo(Call call, JsonNode body) throws Throwable {
+    StepCallbacks.Outcome undo(Call call, JsonNode body) {
         AssentProcess<?, ?> process = declared.get(body.path("name").asText());
         Assert.isTrue(call.op().equals("compensate"), () -> "a process has no " + call.op());
-        Assert.notNull(process, () -> "this service has no process " + body.path("name").asText());
+        Assert.state(findMismatch(process, body) == null, () -> findMismatch(process, body));
         Runnable resetLocale = CallerLocale.restore(body.path("context"));
         try {
             runner.settings.restoreContexts(NAME, body.path("context"));
             DataSource source = runner.settings.findSource("");
             prepareDatabase(runner, source);
-            return (StepCallbacks.Outcome) runner.scope.run(source, null, TransactionDefinition.ISOLATION_DEFAULT, true, () -> {
+            return runner.scope.runAsCaller(source, () -> StepScope.translate(() -> {
                 StepRow row = runner.scope.enterGuard(source, call.xid(), call.branch(), "cancel", false);
                 if (row.verdict() == Guard.Verdict.EMPTY) {
                     row.markCompensated();
@@ -209,7 +226,7 @@ final class Processes implements SmartInitializingSingleton {
                     runUndo(process, body);
                 }
                 return new StepCallbacks.Outcome(row.verdict(), row.isCompensated());
-            });
+            }));
         } finally {
             resetLocale.run();
             runner.settings.clearContexts();
@@ -237,8 +254,7 @@ final class Processes implements SmartInitializingSingleton {
             StepDatabases.Database known = runner.databases.findPrepared(source);
             StepDatabases.Database database = runner.databases.prepareSource(source,
                     StepDatabases.mayBeRouted(source) || known != null && !known.hasResults());
-            Assert.state(database.hasResults(), "processes need a column for their results. Run: alter table assent_branch add "
-                    + "column result text, or mediumtext on MariaDB and MySQL");
+            Assert.state(database.hasResults(), LACKS_COLUMN);
             runner.databases.recordCluster(source, database, runner.engine::client);
             return database;
         });

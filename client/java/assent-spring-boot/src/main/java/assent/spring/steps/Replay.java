@@ -2,6 +2,8 @@ package assent.spring.steps;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
+import assent.client.Guard;
+import assent.client.internal.ErrorTexts;
 import assent.client.internal.global.FailedStep;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
@@ -13,12 +15,15 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 import org.springframework.util.Assert;
 
 /** One run of a process. It gives the function the outcomes in its journal, and then adds to that. */
 final class Replay {
     private static final Duration RUN_TIME_MAX = Duration.ofSeconds(3);
+    private static final Duration SLOT_WAIT_MAX = Duration.ofSeconds(2);
 
     final String xid;
     final int version;
@@ -26,6 +31,8 @@ final class Replay {
     private final AssentClient client;
     private final String incarnation;
     private final JsonNode body;
+    /** One for each connection of the calls' pool. */
+    private final Semaphore slots;
     /** With the entries of this run. */
     private final List<JsonNode> journal = new ArrayList<>();
     private final Thread thread = Thread.currentThread();
@@ -37,6 +44,8 @@ final class Replay {
     /** The last call, if it has committed and the cluster has not been told so; or null. */
     private Map<String, Object> committed;
     private boolean isCalling;
+    private boolean hasSlot;
+    private boolean lacksSlot;
     private boolean isStopped;
     /** Why the run has stopped, if the cluster does not know that; or null. */
     private RuntimeException failure;
@@ -48,9 +57,10 @@ final class Replay {
         }
     }
 
-    Replay(StepRunner runner, String xid, String incarnation, JsonNode body) {
+    Replay(StepRunner runner, Semaphore slots, String xid, String incarnation, JsonNode body) {
         this.runner = runner;
         this.client = runner.engine.client().failFast(Long.MAX_VALUE);
+        this.slots = slots;
         this.xid = xid;
         this.incarnation = incarnation;
         this.body = body;
@@ -59,38 +69,49 @@ final class Replay {
         body.required("journal").forEach(journal::add);
     }
 
-    /** {@code declared} is null if the service has no process of that name. After an exception the run is to be repeated. */
-    void run(AssentProcess<?, ?> declared) {
+    /**
+     * Returns false if the instance has no connection for the next call. After an exception the run is to be repeated.
+     *
+     * @param declared null if the service has no process of that name
+     */
+    boolean run(AssentProcess<?, ?> declared) {
         process = declared;
         try {
-            if (declared == null) {
-                throw reportChange("this service has no process " + body.path("name").asText());
+            String mismatch = Processes.findMismatch(declared, body);
+            if (mismatch != null) {
+                throw reportChange(mismatch);
             }
             runFunction(declared);
         } catch (Stop e) {
             StepRunner.LOG.log(Level.TRACE, "A run of the process {0} ends at position {1}", xid, position);
         } finally {
+            if (hasSlot) {
+                slots.release();
+            }
             reportCommit();
         }
         if (failure != null) {
             throw failure;
         }
+        return !lacksSlot;
     }
 
-    /** An error of the JVM, or its shutdown, is no reason to undo the process. Nor is a result that cannot be stored. */
+    /** Only a decision undoes the process: a refusal, a failed call or the timeout of a wait. Any other error stops it. */
     private <I, R> void runFunction(AssentProcess<I, R> declared) {
         I input = decode("input of the process " + declared.name, declared.inputType, body.get("input"));
         R result;
         try {
-            result = declared.run(new ProcessRun(this, new ProcessCall.Limits(null, null)), input);
+            result = declared.run(new ProcessRun(this, new CallAttempt.Limits(null, null)), input);
         } catch (InterruptedException e) {
             throw stop(new IllegalStateException("the run was interrupted", e));
-        } catch (Exception e) {
-            boolean isExpected = isStopped || e instanceof CallFailedException || e instanceof SignalTimeoutException
-                    || ProcessCall.findRefusal(e) != null;
-            StepRunner.LOG.log(isExpected ? Level.DEBUG : Level.WARNING, "The function of the process " + xid + " has thrown", e);
-            requireEnd("throws: " + ProcessCall.describeError(e));
-            advance("end", Map.of("failure", ProcessCall.describeError(e)));
+        } catch (Exception | Error e) {
+            Throwable decision =
+                    ErrorTexts.findCause(e, Guard.Refusal.class, CallFailedException.class, SignalTimeoutException.class);
+            if (decision == null) {
+                throw reportError(e);
+            }
+            requireEnd("throws: " + ErrorTexts.describe(decision));
+            advance("end", Map.of("failure", FailedStep.limitMessage(ErrorTexts.describe(decision))));
             return;
         }
         requireEnd("returns");
@@ -110,9 +131,20 @@ final class Replay {
         return Instant.ofEpochMilli(clockMs);
     }
 
-    <T> T call(String name, Type type, Callable<T> work, ProcessCall.Limits limits) {
+    <T> T call(String name, Type type, Callable<T> work, CallAttempt.Limits limits) {
+        return takeCall(name, type, new ProcessCall(runner, name, limits, type, work));
+    }
+
+    /** The step's id stays the same in all attempts, and after a restore. */
+    <T> T callStep(String name, Type type, Callable<T> work, CallAttempt.Limits limits) {
+        int round = position == body.path("journal").size() ? body.path("round").asInt() : 0;
+        String branch = "step-" + body.path("startId").asText() + "-" + position + "-" + round;
+        return takeCall(name, type, new OneStepCall(runner, name, branch, limits, type, work));
+    }
+
+    private <T> T takeCall(String name, Type type, CallAttempt attempt) {
         if (!matchEntry("call", Processes.checkName("call", name))) {
-            journal.add(runCall(name, type, work, limits));
+            journal.add(runCall(name, attempt));
         }
         JsonNode entry = journal.get(position);
         if (entry.path("outcome").asText().equals("failure")) {
@@ -125,7 +157,7 @@ final class Replay {
     <V> V await(Signal<V> signal, Map<String, Object> limit) {
         if (!matchEntry("wait", signal.name)) {
             Map<String, Object> wait = new HashMap<>(limit);
-            wait.putAll(Map.of("name", signal.name, "hasUndo", requireFit(() -> process.findSignal(signal.name)).undo() != null));
+            wait.putAll(requireFit(() -> process.findSignal(signal.name)).describe());
             beginWait(wait);
         }
         JsonNode entry = journal.get(position);
@@ -181,33 +213,45 @@ final class Replay {
     }
 
     /** Returns the call's entry if it has committed. The function learns of a failure from a later run's journal. */
-    private <T> JsonNode runCall(String name, Type type, Callable<T> work, ProcessCall.Limits limits) {
+    private JsonNode runCall(String name, CallAttempt attempt) {
         boolean hasAdvanced = journal.size() > body.path("journal").size();
         if (hasAdvanced && System.nanoTime() - startNanos > RUN_TIME_MAX.toNanos()) {
             throw stop(null);
         }
-        ProcessCall call;
-        try {
-            call = ProcessCall.prepare(runner, name, limits);
-        } catch (RuntimeException e) {
-            throw stop(e);
-        }
-        JsonNode begun = advance("call", call.describeBegin());
+        takeSlot();
+        long start = System.nanoTime();
+        CallAttempt.End end;
         isCalling = true;
         try {
-            call.run(begun.path("incarnation").asText(), type, work);
+            end = attempt.run(this::advance);
+        } catch (RuntimeException e) { // the function must not take it for a failure of the call
+            throw reportError(e);
         } finally {
             isCalling = false;
         }
-        switch (call.proof()) {
-            case COMMITTED -> committed = call.describeCommit();
-            case ROLLED_BACK -> {
-                advance("failed", call.describeFailure());
-                throw stop(null);
-            }
-            default -> throw stop(null); // the cluster sends the call's query
+        runner.meters.recordTime("assent.calls", System.nanoTime() - start, "process", process.name, "name", name, "outcome",
+                end != null && end.result() != null ? "success" : end != null && end.isRefused() ? "refusal" : "failure");
+        if (end == null) { // the cluster sends the call's query
+            throw stop(null);
+        } else if (end.result() == null) {
+            advance("failed", end.fields());
+            throw stop(null);
         }
-        return runner.json.createObject().put("outcome", "result").set("value", call.result());
+        committed = end.fields();
+        return runner.json.createObject().put("outcome", "result").set("value", end.result());
+    }
+
+    /** Runs beyond the size of the pool wait in the cluster, where that costs neither a thread nor an attempt. */
+    private void takeSlot() {
+        try {
+            hasSlot = hasSlot || slots.tryAcquire(SLOT_WAIT_MAX.toNanos(), TimeUnit.NANOSECONDS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+        if (!hasSlot) {
+            lacksSlot = true;
+            throw stop(null);
+        }
     }
 
     private <T> T decode(String what, Type type, JsonNode value) {
@@ -225,16 +269,16 @@ final class Replay {
 
     /** Stops the run unless the cluster accepts the operation. */
     private JsonNode advance(String operation, Map<String, Object> fields) {
+        if (isStopped) { // the code of a call has swallowed the stop
+            throw new Stop();
+        }
         try {
             return post(Map.of(operation, fields));
         } catch (AssentException e) {
-            String message = FailedStep.limitMessage(e.getMessage());
-            if (e.code().equals("LIMIT") && !operation.equals("stop") && !fields.containsKey("failure")) {
-                advance("end", Map.of("failure", message));
-            } else if (e.code().equals("INVALID") && !operation.equals("stop")) {
-                throw reportChange(message);
+            if (e.code().matches("LIMIT|TOO_LARGE|INVALID") && !operation.equals("stop")) {
+                throw reportChange(e.getMessage());
             }
-            throw stop(e.code().matches("LIMIT|CONFLICT|TXN_DECIDED") ? null : e);
+            throw stop(e.code().matches("CONFLICT|TXN_DECIDED") ? null : e);
         } catch (RuntimeException e) {
             throw stop(e);
         }
@@ -266,9 +310,18 @@ final class Replay {
                 + describeOperation(entry.path("kind").asText(), entry.path("name").asText()) + ", but the code " + deed);
     }
 
-    /** The process waits for code that fits it. */
+    private Stop reportError(Throwable error) {
+        return isStopped ? new Stop() : reportStop("at position " + position + ", the function has raised "
+                + ErrorTexts.describeWithClass(error), error);
+    }
+
     private Stop reportChange(String message) {
-        StepRunner.LOG.log(Level.ERROR, "The process {0} cannot go on: {1}", xid, message);
+        return reportStop(message, null);
+    }
+
+    /** The process waits for code that fits it. {@code cause} may be null. */
+    private Stop reportStop(String message, Throwable cause) {
+        StepRunner.LOG.log(Level.ERROR, "The process " + xid + " cannot go on: " + message, cause);
         advance("stop", Map.of("message", FailedStep.limitMessage(message)));
         return stop(null);
     }

@@ -100,8 +100,8 @@ public final class StepEndpoint {
 
     private Response dispatch(String name, Request request, JsonNode body) throws Throwable {
         if (name.equals(Processes.NAME) && request.findHeader("Assent-Op").equals("callback")) {
-            processes.run(request.decodeXid(), request.findHeader("Assent-Incarnation"), body);
-            return new Response(200, DONE);
+            return processes.run(request.decodeXid(), request.findHeader("Assent-Incarnation"), body) ? new Response(200, DONE)
+                    : new Response(429, "all connections for the calls of processes are in use");
         }
         Call call = Call.of(request.headers);
         List<String> row = List.of(call.xid(), call.branch());
@@ -122,9 +122,12 @@ public final class StepEndpoint {
         }
     }
 
-    private static Response describeAnswer(CallerRows.Answer answer) {
+    /** The column's escapes would make a result larger than the cluster accepts. */
+    private Response describeAnswer(CallerRows.Answer answer) throws IOException {
         return new Response(answer.status(), switch (answer.status()) {
-            case 200 -> answer.result() == null ? DONE : "{\"step\":\"done\",\"result\":" + answer.result() + "}";
+            case 200 -> answer.result() == null ? DONE : new String(runner.json.format(runner.json.createObject()
+                    .put("step", "done").set("result", runner.json.parse(answer.result().getBytes(StandardCharsets.UTF_8)))),
+                    StandardCharsets.UTF_8);
             case 409 -> ABSENT;
             default -> "its transaction is still running";
         });

@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
 import assent.client.AssentException;
+import assent.client.internal.JsonLimits;
 import assent.spring.internal.Comparison;
 import assent.spring.internal.json.ValueMapper;
 import com.fasterxml.jackson.databind.DeserializationFeature;
@@ -10,6 +11,7 @@ import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.lang.reflect.Type;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
@@ -27,7 +29,8 @@ final class StepJson {
     private static final int VALUE_BYTES_MAX = 64 << 10;
 
     /** For the documents around the values. No number passes through a double. */
-    private final JsonMapper mapper = JsonMapper.builder().enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS)
+    private final JsonMapper mapper = JsonMapper.builder(JsonLimits.createFactory())
+            .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS)
             .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES).build();
     private final ValueMapper values;
 
@@ -41,6 +44,15 @@ final class StepJson {
 
     JsonNode parse(byte[] text) throws IOException {
         return mapper.readTree(text);
+    }
+
+    /** As a request to the cluster has it. */
+    byte[] format(JsonNode document) {
+        try {
+            return mapper.writeValueAsBytes(document);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
     }
 
     /** Refuses the types of which no value could be read. */
@@ -126,7 +138,9 @@ final class StepJson {
         JsonNode encoded = encode(what, type, value, ignored -> { }, pointer -> {
             throw new IllegalArgumentException("the " + what + " has a set that JSON would turn into a list. Declare it as Set");
         });
-        if (encoded.toString().getBytes(StandardCharsets.UTF_8).length > VALUE_BYTES_MAX) {
+        if (!StandardCharsets.UTF_8.newEncoder().canEncode(encoded.toString())) {
+            throw new IllegalArgumentException("the " + what + " has half of a surrogate pair, which UTF-8 cannot represent");
+        } else if (format(encoded).length > VALUE_BYTES_MAX) {
             throw new AssentException("TOO_LARGE", "the " + what + " has more than 64 KiB. Store it, and pass its id", null);
         }
         return encoded;

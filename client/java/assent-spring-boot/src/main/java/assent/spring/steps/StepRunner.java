@@ -2,9 +2,11 @@ package assent.spring.steps;
 
 import static org.springframework.transaction.TransactionDefinition.ISOLATION_DEFAULT;
 
+import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.Guard;
 import assent.client.StepRow;
+import assent.client.internal.ErrorTexts;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.client.internal.global.StepTransactions;
@@ -24,6 +26,7 @@ import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
@@ -40,6 +43,7 @@ import org.springframework.util.StringUtils;
 final class StepRunner implements SmartInitializingSingleton {
     static final System.Logger LOG = System.getLogger("assent.spring");
     static final String PATH = "/assent/steps/";
+    static final ScopedValue<Substitute> SUBSTITUTE = ScopedValue.newInstance();
     static final String STEP_METER = "assent.steps";
     private static final int RESULT_BYTES_MAX = 64 << 10;
     private static final String EXECUTION = Execution.class.getName();
@@ -58,6 +62,11 @@ final class StepRunner implements SmartInitializingSingleton {
     final Meters meters;
     final StepSettings settings;
     final Reachability reachability;
+
+    /** Runs a step that is called without a global transaction, as a process does for its call of one step. */
+    interface Substitute {
+        Object runStep(BoundStep step, MethodInvocation call) throws Throwable;
+    }
 
     /** Rolls the local transaction back, although the method has returned. */
     private static final class ErrorResult extends RuntimeException {
@@ -128,7 +137,7 @@ final class StepRunner implements SmartInitializingSingleton {
         try {
             return work.run();
         } catch (Throwable e) {
-            outcome = ProcessCall.findRefusal(e) != null ? "refusal" : "failure";
+            outcome = ErrorTexts.findCause(e, Guard.Refusal.class) != null ? "refusal" : "failure";
             throw e;
         } finally {
             meters.recordTime(meter, System.nanoTime() - start,
@@ -138,7 +147,8 @@ final class StepRunner implements SmartInitializingSingleton {
 
     Object runStep(BoundStep step, MethodInvocation call) throws Throwable {
         try {
-            return measure(() -> attemptStep(step, call), STEP_METER, "name", step.method.name, "op", "step");
+            Substitute substitute = SUBSTITUTE.isBound() && !engine.isActive() ? SUBSTITUTE.get() : this::attemptStep;
+            return measure(() -> substitute.runStep(step, call), STEP_METER, "name", step.method.name, "op", "step");
         } catch (ErrorResult e) {
             return e.result;
         }
@@ -152,10 +162,11 @@ final class StepRunner implements SmartInitializingSingleton {
             if (attempt == null) {
                 return runAlone(step, call);
             }
-            ObjectNode payload = json.encodeArguments(method, call.getArguments(),
-                    argument -> entities.refuseManaged(method.name, argument));
-            describeCall(step, attempt, payload);
-            String registered = step.mayBeRouted() ? null : register(method, attempt, payload);
+            ObjectNode payload = describeCall(step, call.getArguments(), attempt.isSimulated() ? null : attempt::limitClient);
+            if (attempt.findIsolation(ISOLATION_DEFAULT) != ISOLATION_DEFAULT) {
+                payload.put("isolation", attempt.findIsolation(ISOLATION_DEFAULT));
+            }
+            String registered = step.mayBeRouted() ? null : attempt.register(describePlan(method, payload));
             Object result = runRegistered(step, call, attempt, payload, registered);
             entities.watchResult(method.name, result);
             attempt.succeed();
@@ -177,7 +188,7 @@ final class StepRunner implements SmartInitializingSingleton {
         int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
         return scope.runStep(step, attempt, isolation, () -> {
             String owner = registered != null ? registered
-                    : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
+                    : attempt.register(describePlan(method, payload.put("guardSchema", StepScope.locateTable(step))));
             transactions.enter(attempt); // now with its owner
             StepRow row = scope.enterGuard(step.dataSource, owner, attempt.branch, "try", attempt.isInCall());
             if (row.verdict() != Guard.Verdict.RUN) {
@@ -241,7 +252,7 @@ final class StepRunner implements SmartInitializingSingleton {
                 () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 
-    private Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {
+    Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {
         CurrentStep.CURRENT.set(new CurrentStep(id, false));
         Execution execution = new Execution(engine, method.method, call.getArguments());
         ((ProxyMethodInvocation) call).setUserAttribute(EXECUTION, execution);
@@ -265,15 +276,17 @@ final class StepRunner implements SmartInitializingSingleton {
         return result;
     }
 
-    private void describeCall(BoundStep step, StepTransactions.Attempt attempt, ObjectNode payload) {
+    /** Returns the payload of the step's callbacks. {@code client} is null if a test stands in for the cluster. */
+    ObjectNode describeCall(BoundStep step, Object[] arguments, Supplier<AssentClient> client) {
         StepMethod method = step.method;
+        ObjectNode payload = json.encodeArguments(method, arguments, argument -> entities.refuseManaged(method.name, argument));
         payload.put("confirms", method.confirm != null);
         settings.storeContexts(payload);
         CallerLocale.store(payload);
         StepDatabases.Database database = databases.prepareDatabase(step, false);
         try {
-            if (!attempt.isSimulated()) {
-                databases.recordCluster(step.dataSource, database, attempt::limitClient);
+            if (client != null) {
+                databases.recordCluster(step.dataSource, database, client);
             }
         } catch (AssentException e) {
             throw StepTransactions.explain(e, "cannot register the step " + method.name);
@@ -283,20 +296,17 @@ final class StepRunner implements SmartInitializingSingleton {
         if (step.mayBeRouted()) {
             payload.put("database", database.resource()); // a router must choose it again for the callbacks
         }
-        payload.put("catalog", database.catalog()).put("identity", database.identity());
-        if (attempt.findIsolation(ISOLATION_DEFAULT) != ISOLATION_DEFAULT) {
-            payload.put("isolation", attempt.findIsolation(ISOLATION_DEFAULT));
-        }
+        return payload.put("catalog", database.catalog()).put("identity", database.identity());
     }
 
-    /** Returns the xid of the outermost transaction. */
-    private String register(StepMethod method, StepTransactions.Attempt attempt, ObjectNode payload) {
+    /** The fields of its registration that lead to its callbacks. */
+    Map<String, Object> describePlan(StepMethod method, ObjectNode payload) {
         String url = settings.findUrl() + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(
                 Map.of("cancelUrl", url, "payload", payload, "keepResult", method.keepsResult()));
         if (method.confirm != null) {
             plan.put("confirmUrl", url);
         }
-        return attempt.register(plan);
+        return plan;
     }
 }

@@ -18,6 +18,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
@@ -29,6 +30,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionException;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** The local transactions in which steps and their callbacks commit with their guard rows. */
 final class StepScope {
@@ -112,6 +114,20 @@ final class StepScope {
         } finally {
             CurrentStep.CURRENT.set(enclosing);
             SparePools.selectLevel(level);
+            WaitingMessages.swapCall(waiting);
+        }
+    }
+
+    /** Runs a callback in a new transaction that decides its own steps and requests, like one of the application. */
+    <T> T runAsCaller(DataSource source, Supplier<T> work) {
+        TransactionTemplate template = new TransactionTemplate(local.findManager(source));
+        template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        CurrentStep enclosing = CurrentStep.CURRENT.get();
+        WaitingMessages.Running waiting = WaitingMessages.swapCall(null);
+        try {
+            return template.execute(status -> work.get());
+        } finally {
+            CurrentStep.CURRENT.set(enclosing);
             WaitingMessages.swapCall(waiting);
         }
     }

@@ -6,8 +6,12 @@ import java.nio.charset.StandardCharsets;
 import java.util.Map;
 import java.util.regex.Pattern;
 
-/** The first registered step of a transaction that has failed, which its rollback records for operators. */
-public record FailedStep(String branch, String message) {
+/**
+ * The first registered step of a transaction that has failed, which its rollback records for operators.
+ *
+ * @param isRefused whether it has thrown the library's refusal, so that a process does not repeat it
+ */
+public record FailedStep(String branch, String message, boolean isRefused) {
     private static final int MESSAGE_BYTES_MAX = 500;
     private static final Pattern BRANCH = Pattern.compile("[!-~]{1,128}");
     private static final Pattern UNPRINTABLE = Pattern.compile("[\\p{Cc}\\p{Cs}]");
@@ -28,10 +32,11 @@ public record FailedStep(String branch, String message) {
     public static FailedStep parse(String header) {
         Map<String, String> fields = Forms.parse(header);
         String branch = fields.getOrDefault("branch", "");
-        return BRANCH.matcher(branch).matches() ? new FailedStep(branch, fields.getOrDefault("message", "")) : null;
+        return BRANCH.matcher(branch).matches()
+                ? new FailedStep(branch, fields.getOrDefault("message", ""), "true".equals(fields.get("refused"))) : null;
     }
 
     public String formatHeader() {
-        return "branch=" + Xids.encode(branch) + "&message=" + Xids.encode(message);
+        return "branch=" + Xids.encode(branch) + "&message=" + Xids.encode(message) + (isRefused ? "&refused=true" : "");
     }
 }

@@ -2,6 +2,7 @@ package assent.client.internal.global;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
+import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.ErrorTexts;
 import assent.client.internal.Hmac;
@@ -62,7 +63,23 @@ public final class StepTransactions {
         if (transaction != null && transaction.isRollbackOnly()) {
             throw transaction.refuseWork("the step " + step + " does not run");
         }
-        return transaction == null ? null : new Attempt(transaction, step);
+        if (transaction == null) {
+            return null;
+        }
+        Nesting nesting = transaction.cluster().nesting();
+        Attempt attempt = new Attempt(transaction, step, nesting != null && nesting.needsClaim() ? nesting.xid() : makeBranch());
+        if (transaction.simulation() == null) {
+            transaction.children().addStep(attempt.branch);
+        }
+        return attempt;
+    }
+
+    /** The same for a step that a process has registered as its call, which is the thread's transaction. */
+    public Attempt beginRegistered(String step, String branch) {
+        Attempt attempt = new Attempt(engine.activeTransaction(), step, branch);
+        attempt.owner = attempt.cluster.xid();
+        attempt.isInCall = true;
+        return attempt;
     }
 
     /** Makes the thread's new transaction the local one of a step. {@code attempt} is null for a callback. */
@@ -82,16 +99,13 @@ public final class StepTransactions {
         private String owner;
         private boolean isInCall;
 
-        private Attempt(BaseTransaction transaction, String step) {
+        private Attempt(BaseTransaction transaction, String step, String branch) {
             this.transaction = transaction;
             this.cluster = transaction.cluster();
             this.step = step;
             enclosing.prepareCall();
             enclosing.markCall(true);
-            this.branch = cluster.nesting() != null && cluster.nesting().needsClaim() ? cluster.xid() : makeBranch();
-            if (transaction.simulation() == null) {
-                cluster.children().addStep(branch);
-            }
+            this.branch = branch;
         }
 
         /** Whether a test stands in for the cluster. */
@@ -151,7 +165,9 @@ public final class StepTransactions {
         /** The calling application learns of {@code detail}, and operators of the message of {@code cause}. */
         public void fail(String detail, Throwable cause) {
             if (owner != null) {
-                cluster.children().recordFailedStep(new FailedStep(branch, ErrorTexts.describe(cause)));
+                Throwable refusal = ErrorTexts.findCause(cause, Guard.Refusal.class);
+                cluster.children().recordFailedStep(
+                        new FailedStep(branch, ErrorTexts.describe(refusal != null ? refusal : cause), refusal != null));
             }
             transaction.markForRollback(new AssentException("CONFLICT", "the step " + step + " has failed" + detail, cause));
         }

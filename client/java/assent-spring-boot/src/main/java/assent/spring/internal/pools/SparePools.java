@@ -1,11 +1,15 @@
 package assent.spring.internal.pools;
 
+import com.zaxxer.hikari.HikariConfigMXBean;
 import com.zaxxer.hikari.HikariDataSource;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
+import javax.sql.DataSource;
+import org.springframework.boot.jdbc.DataSourceUnwrapper;
+import org.springframework.util.ClassUtils;
 
 /**
  * Not part of the API. Further pools with the settings of one of HikariCP. A caller keeps its connection while it waits for a
@@ -24,6 +28,12 @@ public final class SparePools {
     /** Null for any other data source. A subclass may do more than lend a connection. */
     static SparePools createFor(Object pool, String name) {
         return pool.getClass().getName().equals(HIKARI) ? new SparePools(pool, name) : null;
+    }
+
+    /** The maximum size of the pool behind a data source, or {@code otherwise} unless that is one of HikariCP. */
+    public static int findSize(DataSource source, int otherwise) {
+        int size = ClassUtils.isPresent(HIKARI, SparePools.class.getClassLoader()) ? Hikari.findSize(source) : 0;
+        return size > 0 ? size : otherwise;
     }
 
     /** The thread takes its connections from the pools of this level, of which 0 is the application's. Returns the last one. */
@@ -46,6 +56,11 @@ public final class SparePools {
     private record Hikari(HikariDataSource original, String name, Map<Integer, HikariDataSource> levels) {
         Hikari(HikariDataSource original, String name) {
             this(original, name, new ConcurrentHashMap<>());
+        }
+
+        static int findSize(DataSource source) {
+            HikariConfigMXBean pool = DataSourceUnwrapper.unwrap(source, HikariConfigMXBean.class, HikariDataSource.class);
+            return pool == null ? 0 : pool.getMaximumPoolSize();
         }
 
         Connection takeConnection(int level) throws SQLException {
