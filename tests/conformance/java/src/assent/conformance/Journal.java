@@ -9,6 +9,7 @@ import assent.spring.steps.CurrentStep;
 import assent.spring.steps.SagaStep;
 import assent.spring.steps.TccStep;
 import com.fasterxml.jackson.databind.JsonNode;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import org.springframework.beans.factory.ObjectProvider;
@@ -23,7 +24,7 @@ class Journal {
     private final ObjectProvider<Service> service;
 
     /** The texts after {@code id} are URLs, or null. */
-    record Entry(String id, String send, String undoSend, String hook, String ask, String askUndo, JsonNode actions,
+    record Entry(String id, String send, String undoSend, String hook, String ask, String askUndo, List<JsonNode> actions,
             Boolean unkeyed, Boolean revocation, Boolean refuse, Boolean fail) {
     }
 
