@@ -22,7 +22,7 @@ class Fulfilment extends AssentProcess<Order, String> {
         this.customers = customers;
         declareUndo(customers::closeOrder);
         declareSignal(PAID, customers::refund);
-        declareSignal(APPROVAL);
+        declareHarmlessSignal(APPROVAL);
     }
 
     @Override
@@ -36,9 +36,9 @@ class Fulfilment extends AssentProcess<Order, String> {
         }
         String source;
         try {
-            source = run.call("supplier", String.class, () -> suppliers.reserve("supplier", order.item()));
+            source = run.step("supplier", String.class, () -> suppliers.reserve("supplier", order.item()));
         } catch (CallFailedException e) {
-            source = run.call("partner", String.class, () -> suppliers.reserve("partner", order.item()));
+            source = run.step("partner", String.class, () -> suppliers.reserve("partner", order.item()));
         }
         run.sleepUntil(order.delivery().minus(Duration.ofDays(1)));
         run.call("remind", () -> customers.announce(order, "arrives tomorrow"));
