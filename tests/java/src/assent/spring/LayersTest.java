@@ -21,7 +21,8 @@ import org.junit.jupiter.api.Test;
 class LayersTest {
     private static final List<String> LAYERS = List.of("client(\\..*)?", "jta.internal", "jta.internal.cluster",
             "jta.internal.sql", "jta.internal.engine", "jta", "jta.hibernate", "spring.(web|health)", "spring.internal",
-            "spring.internal.(jpa|json)", "spring.internal.(outbox|pools|proxies)", "spring.steps", "spring.internal.boot",
+            "spring.internal.(jpa|json)", "spring.internal.(outbox|pools|proxies)",
+            "spring.(steps|internal.(steps|processes))", "spring.internal.endpoint", "spring.internal.boot",
             "spring.internal.jta", "spring");
 
     private static int findLayer(String name) {

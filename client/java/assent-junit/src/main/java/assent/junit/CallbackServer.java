@@ -1,6 +1,6 @@
 package assent.junit;
 
-import assent.spring.steps.StepEndpoint;
+import assent.spring.internal.endpoint.StepEndpoint;
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;

@@ -3,7 +3,7 @@ package assent.junit;
 import assent.client.AssentClient;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.boot.AssentProperties;
-import assent.spring.steps.StepEndpoint;
+import assent.spring.internal.endpoint.StepEndpoint;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.HashMap;

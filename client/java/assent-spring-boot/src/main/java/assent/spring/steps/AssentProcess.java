@@ -1,15 +1,14 @@
 package assent.spring.steps;
 
-import java.lang.reflect.Type;
+import assent.spring.internal.processes.CallAttempt;
+import assent.spring.internal.processes.ProcessDeclaration;
+import assent.spring.internal.processes.Processes;
 import java.time.Duration;
-import java.util.LinkedHashMap;
-import java.util.Map;
 import java.util.Objects;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.annotation.Autowired;
-import org.springframework.core.GenericTypeResolver;
 import org.springframework.util.Assert;
 
 /**
@@ -27,23 +26,8 @@ import org.springframework.util.Assert;
  * @param <R> that of the result, or {@code Void}
  */
 public abstract class AssentProcess<I, R> {
-    final String name;
-    final int version;
-    final Type inputType = resolveParameter(0);
-    final Type resultType = resolveParameter(1);
-    final Map<String, Declared<I, ?>> signals = new LinkedHashMap<>();
-    /** Null if there is none. */
-    Consumer<I> undo;
+    private final ProcessDeclaration<I, R> declaration;
     private Processes processes;
-
-    /** {@code undo} is null if there is none. */
-    record Declared<I, V>(Signal<V> signal, BiConsumer<I, V> undo, boolean isHarmless) {
-        /** Its fields in a request to the cluster. */
-        Map<String, Object> describe() {
-            return isHarmless ? Map.of("name", signal.name, "hasUndo", false, "harmless", true)
-                    : Map.of("name", signal.name, "hasUndo", undo != null);
-        }
-    }
 
     /** {@code name} is unique in the service, and has up to 100 letters, digits and {@code ._-}. */
     protected AssentProcess(String name) {
@@ -51,10 +35,10 @@ public abstract class AssentProcess<I, R> {
     }
 
     /** New processes get this version, and {@link ProcessRun#version} tells them from earlier ones. */
+    @SuppressWarnings("this-escape")
     protected AssentProcess(String name, int version) {
-        Assert.isTrue(version >= 0, "version: it must not be negative");
-        this.name = Processes.checkName("process", name);
-        this.version = version;
+        declaration = new ProcessDeclaration<>(name, version, getClass(),
+                (replay, input) -> run(new ProcessRun(replay, new CallAttempt.Limits(null, null)), input));
     }
 
     /**
@@ -65,7 +49,7 @@ public abstract class AssentProcess<I, R> {
 
     /** Declares what undoes the work of the transaction that starts the process. It runs last, and may call steps. */
     protected final void declareUndo(Consumer<I> undoStart) {
-        undo = Objects.requireNonNull(undoStart, "undoStart");
+        declaration.undo = Objects.requireNonNull(undoStart, "undoStart");
     }
 
     /** Declares a signal without an undo. If the process leaves one unused, its outcome is {@code HEURISTIC}. */
@@ -75,22 +59,17 @@ public abstract class AssentProcess<I, R> {
 
     /** Declares a signal. Its undo runs if the process rolls back, or does not use it, and gets the input and the value. */
     protected final <V> void declareSignal(Signal<V> signal, BiConsumer<I, V> undoSignal) {
-        addSignal(new Declared<>(signal, undoSignal, false));
+        declaration.addSignal(new ProcessDeclaration.DeclaredSignal<>(signal.name, signal.type, undoSignal, false));
     }
 
     /** Declares a signal that needs no undo, such as an approval. An unused one is discarded. */
     protected final <V> void declareHarmlessSignal(Signal<V> signal) {
-        addSignal(new Declared<>(signal, null, true));
-    }
-
-    private void addSignal(Declared<I, ?> declared) {
-        Assert.isNull(signals.putIfAbsent(declared.signal.name, declared),
-                () -> "the process " + name + " declares the signal " + declared.signal + " twice");
+        declaration.addSignal(new ProcessDeclaration.DeclaredSignal<>(signal.name, signal.type, null, true));
     }
 
     /** Starts a process with an id of up to 120 bytes. Only a repetition of the same start may use that id again. */
     public void start(String id, I input) {
-        requireBean().start(this, id, input);
+        requireBean().start(declaration, id, input);
     }
 
     /** Sends a signal, which the process keeps until it waits for it. */
@@ -100,7 +79,7 @@ public abstract class AssentProcess<I, R> {
 
     /** The same, but signals with one {@code signalId}, such as the number of a payment, count once. */
     public <V> void signal(String id, Signal<V> signal, V value, String signalId) {
-        requireBean().signal(this, id, signal, value, signalId);
+        requireBean().signal(declaration, id, signal.name, value, signalId);
     }
 
     /** Rolls the process back. If its function has returned, a request gets {@code TXN_DECIDED}, and a row flags it. */
@@ -115,14 +94,7 @@ public abstract class AssentProcess<I, R> {
 
     /** The same once the process has ended or needs an operator, or after {@code wait}. It also waits for its start. */
     public ProcessStatus<R> status(String id, Duration wait) {
-        return requireBean().fetchStatus(this, id, wait);
-    }
-
-    /** Throws unless it is declared. */
-    final Declared<I, ?> findSignal(String signal) {
-        Declared<I, ?> declared = signals.get(signal);
-        Assert.notNull(declared, () -> "the process " + name + " has no signal " + signal + "; it declares " + signals.keySet());
-        return declared;
+        return requireBean().fetchStatus(declaration, id, wait);
     }
 
     /** Spring injects the object itself, whatever proxy the application gets. */
@@ -132,15 +104,11 @@ public abstract class AssentProcess<I, R> {
             throw new IllegalStateException("assent.steps.url: the application has processes, so set it to the URL at which the "
                     + "cluster reaches any of its instances, such as https://shop:8443");
         });
-        processes.register(this);
+        processes.register(declaration);
     }
 
     private Processes requireBean() {
-        Assert.state(processes != null, () -> "the process " + name + " must be a bean");
+        Assert.state(processes != null, () -> "the process " + declaration.name + " must be a bean");
         return processes;
-    }
-
-    private Type resolveParameter(int position) {
-        return GenericTypeResolver.resolveType(AssentProcess.class.getTypeParameters()[position], getClass());
     }
 }

@@ -4,7 +4,7 @@ package assent.spring.steps;
 public final class CallFailedException extends RuntimeException {
     private final boolean isRefused;
 
-    CallFailedException(String message, boolean isRefused) {
+    public CallFailedException(String message, boolean isRefused) {
         super(message);
         this.isRefused = isRefused;
     }

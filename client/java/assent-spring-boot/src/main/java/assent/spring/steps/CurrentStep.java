@@ -1,5 +1,7 @@
 package assent.spring.steps;
 
+import assent.spring.internal.steps.StepScope;
+
 /**
  * The call of a step that is running, or for which a callback is running. A callback may take it as its last parameter.
  *
@@ -8,11 +10,9 @@ package assent.spring.steps;
  *     {@code alwaysCompensate}
  */
 public record CurrentStep(String id, boolean hasCommitted) {
-    static final ThreadLocal<CurrentStep> CURRENT = new ThreadLocal<>();
-
     /** Throws outside a step and its callbacks. */
     public static CurrentStep get() {
-        CurrentStep current = CURRENT.get();
+        CurrentStep current = StepScope.CURRENT.get();
         if (current == null) {
             throw new IllegalStateException("this thread runs neither a step nor one of its callbacks");
         }

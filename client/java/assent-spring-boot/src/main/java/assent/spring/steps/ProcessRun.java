@@ -1,5 +1,7 @@
 package assent.spring.steps;
 
+import assent.spring.internal.processes.CallAttempt;
+import assent.spring.internal.processes.Replay;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
@@ -103,12 +105,12 @@ public final class ProcessRun {
 
     /** Returns the value of the oldest unused signal of this name, however long that takes. */
     public <V> V await(Signal<V> signal) {
-        return replay.await(signal, Map.of());
+        return replay.await(signal.name, signal.type, Map.of());
     }
 
     /** The same, but it throws {@link SignalTimeoutException} after the timeout. */
     public <V> V await(Signal<V> signal, Duration timeout) {
-        return replay.await(signal, describeTimeout(timeout));
+        return replay.await(signal.name, signal.type, describeTimeout(timeout));
     }
 
     public void sleep(Duration duration) {

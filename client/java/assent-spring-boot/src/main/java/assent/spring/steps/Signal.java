@@ -1,5 +1,6 @@
 package assent.spring.steps;
 
+import assent.spring.internal.processes.Processes;
 import java.lang.reflect.Type;
 import java.util.Objects;
 import org.springframework.core.ParameterizedTypeReference;

@@ -1,6 +1,9 @@
 package assent.spring.steps;
 
 import assent.client.SentMessage;
+import assent.spring.internal.steps.StepCallbacks;
+import assent.spring.internal.steps.StepRunner;
+import assent.spring.internal.steps.StepTrial;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Arrays;
 import java.util.List;

@@ -1,7 +1,7 @@
 package assent.spring.internal.boot;
 
-import assent.spring.steps.StepConfiguration;
-import assent.spring.steps.StepConfiguration.Steps;
+import assent.spring.internal.endpoint.StepConfiguration;
+import assent.spring.internal.endpoint.StepConfiguration.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
 import java.util.Comparator;
