@@ -34,7 +34,8 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         if (call == null) {
             return execution.execute(request, body);
         }
-        HttpPropagation.REQUEST_HEADERS.forEach(request.getHeaders()::remove);
+        request.getHeaders().headerSet().removeIf(header -> // remove() has another signature in Spring 7
+                HttpPropagation.REQUEST_HEADERS.stream().anyMatch(header.getKey()::equalsIgnoreCase));
         call.headers().forEach(request.getHeaders()::set);
         ClientHttpResponse response = null;
         try {
