@@ -198,7 +198,8 @@ def run_fixture(build, cache, folder, classes):
     isolate_network()
     with Servers(build, folder) as servers:
         servers.start_databases()
-        servers.postgresql.execute("create database shop owner assent")
+        for name in "shop", "workers":
+            servers.postgresql.execute(f"create database {name} owner assent")
         environment = {**os.environ, "ASSENTD": f"{build}/node/assentd", "SPRING_DATASOURCE_USERNAME": "assent",
                        "SPRING_DATASOURCE_PASSWORD": PASSWORD,
                        "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{servers.postgresql.port}/shop",

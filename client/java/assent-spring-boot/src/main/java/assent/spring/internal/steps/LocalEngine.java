@@ -101,11 +101,16 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         return new CallerTransaction(cluster, escapeLog);
     }
 
-    /** That of a process's call of one step, which the cluster has begun. {@code timeout} is null for the default. */
+    /**
+     * That of a process's call of one step, which the cluster has begun. The step may still commit after the attempt's timeout,
+     * for the next attempt to find it.
+     *
+     * @param timeout null for the default
+     */
     public CallerTransaction createForCall(String xid, String incarnation, Duration timeout) {
-        CallerTransaction call = new CallerTransaction(
-                ClusterTransaction.createForCall(client(), xid, incarnation, timeout == null ? defaultTimeout() : timeout),
-                escapeLog);
+        Duration limit = defaultTimeout().plus(timeout == null ? defaultTimeout() : timeout);
+        CallerTransaction call =
+                new CallerTransaction(ClusterTransaction.createForCall(client(), xid, incarnation, limit), escapeLog);
         call.markDecidedByCaller();
         return call;
     }
