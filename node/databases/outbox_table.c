@@ -56,6 +56,8 @@
     "case when " OF_PROCESS " then substr(ordering_key, length('" OUTBOX_PROCESS_PREFIX "') + 1) end"
 #define OLDEST(state) "coalesce((select " AGE_MS " from " IN_ORDER state " order by position limit 1), 0)"
 #define COUNT(state)  "(select count(*) from " IN_ORDER state ")"
+/* A stray start must not keep the signals from the process that has its id. */
+#define HOLDS_KEY "not (p.url = '" OUTBOX_START_URL "' and left(coalesce(p.error, ''), 7) = 'EXISTS:')"
 #define LACKS_START                                                                                          \
     "case when " OF_PROCESS " and " AGE_MS " > 3600000 and not exists (select 1 " SAME_KEY                   \
     "p.state in ('held', 'parked', 'waiting') and p.url = '" OUTBOX_START_URL "') then 1 end"
@@ -64,7 +66,8 @@
     " then 1 end, " lacks_start " from " IN_ORDER state " and position > " after                             \
     " order by position limit {#3})"
 /* With a list of states, PostgreSQL may read all held rows of the key first. */
-#define HAS_EARLIER(state) "(select '1' " SAME_KEY "p.state = " state " and p.position < o.position limit 1)"
+#define HAS_EARLIER(state)                                                                                   \
+    "(select '1' " SAME_KEY "p.state = " state " and p.position < o.position and " HOLDS_KEY " limit 1)"
 #define LIST(state)                                                                                          \
     "(select xid, position, state, left(url, 2048), ordering_key, coalesce(parent, parent_branch), "         \
     "error, " AGE_MS ", (select count(*) " SAME_KEY "p.state = 'held') from " IN_ORDER state                 \
@@ -112,7 +115,7 @@
     "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE("headers")      \
     " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                                 \
     "p.state in ('held', 'parked', 'waiting') and p.position < o.position "                                  \
-    "and o.url <> '" OUTBOX_START_URL "' limit 1), position, "                                               \
+    "and o.url <> '" OUTBOX_START_URL "' and " HOLDS_KEY " limit 1), position, "                             \
     "case when " LACKS_MARK " then 1 end "                                                                   \
     "from " IN_ORDER "'ready'" bound " order by position limit {#0})"
 /* clang-format on */

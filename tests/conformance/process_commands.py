@@ -69,7 +69,7 @@ def a_process_starts_once_from_several_instances(shop, other, id):
     for one in shop, other:
         write_rows(one, make_start(id, call("second")), make_signal(id, "approval", "yes"))
     check_process(shop, id, "COMMITTED", ["done:first", "yes", "yes"])
-    start_process(other, id, call("second"))
+    check(other.post("/process", make_start(id, call("second"))).status, 422)
     check_process(shop, id, "COMMITTED", ["done:first", "yes", "yes"])
     check([event for one in {shop, other} for event in one.read_events(id)], ["call:first"])
 

@@ -79,6 +79,9 @@ def check_process_rows(w):
     w.run(insert_process(w, "start", "early", input="another"))
     w.await_states(parked=1)
     assert "EXISTS: early exists with other content" in "".join(row["lastError"] for row in w.list_rows().values())
+    w.run(insert_process(w, "signal", "early", value=4, harmless=True))  # that start does not hold its key
+    until(lambda: read_signals(w, "early") == [1, 2, 3, 4], "the signal arrives")
+    w.await_states(parked=1)
     w.cluster.ctl("outbox", "skip", "shop", *w.list_rows(), *WHO, check=True)
     w.run(insert_process(w, "cancel", "early"))
     w.await_states()
