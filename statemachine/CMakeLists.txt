@@ -143,10 +143,12 @@ add_library(assent_statemachine STATIC
     transactions/process/exits.c
     transactions/process/kind.c
     transactions/process/move.c
+    transactions/process/past.c
     transactions/process/proceed.c
     transactions/process/rows.c
     transactions/process/signal.c
     transactions/process/start.c
+    transactions/process/story.c
     transactions/process/view.c
     transactions/repetition.c
     transactions/report.c

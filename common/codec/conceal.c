@@ -112,7 +112,7 @@ static bool is_own_error(struct assent_bytes error)
         "the action has succeeded, but its ", "after a failover or restart",
         "the process has neither used nor undone ",
         "the process has a call with ", "the process has not moved ", "the process has been cancelled by ",
-       
+        "a restore may have lost ", "a compensation has sent ",
         "unfinished at a restore", "the lost cluster ", "cancelled after a restore",
         "delivered after a restore", "not delivered after a restore",
         NULL};

@@ -147,6 +147,7 @@ enum {
     LEVEL_STOPPED_CALLS = 31,        /* a process that is stopped stops its calls */
     LEVEL_SETTLED_PROCESSES = 31,    /* a process in doubt can be committed; one that continues is flagged */
     LEVEL_MARKED_CANCELS = 31,       /* the reason of a cancellation is marked as the application's */
+    LEVEL_PROCESS_STORIES = 31,      /* a process keeps its failed attempts, and names for operators */
     LEVEL_NEWEST = 31
 };
 /* clang-format on */

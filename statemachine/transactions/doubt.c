@@ -210,5 +210,7 @@ int doubt_settle(struct apply *a, struct assent_bytes xid, struct txn *t, enum d
     } else {
         txn_save(a, xid, t);
     }
+    if (decision == DOUBT_REVIEWED)
+        txn_get_kind(t)->actions->follow_review(a, xid, t);
     return ASSENT_OK;
 }

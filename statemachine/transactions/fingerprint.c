@@ -71,3 +71,14 @@ struct fingerprint fingerprint_make(const struct apply *a, struct assent_bytes x
     (void)snprintf(out.text, sizeof out.text, "%016" PRIx64, hash);
     return out;
 }
+
+int fingerprint_check(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                      struct assent_bytes state)
+{
+    if (state.size == 0)
+        return ASSENT_OK;
+    const struct fingerprint present = fingerprint_make(a, xid, t);
+    if (bytes_equal(state, bytes_of(present.text)))
+        return ASSENT_OK;
+    return refuse(a, ASSENT_CONFLICT, "the transaction has changed since the preview");
+}

@@ -15,6 +15,9 @@ struct fingerprint {
 
 /* Reads the transaction's branches, and the heads of those nested in it or of its open call. */
 struct fingerprint fingerprint_make(const struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* Refuse an action whose `state` is neither empty nor the present one. */
+[[nodiscard]] int fingerprint_check(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                                    struct assent_bytes state);
 
 /* For the kinds: each adds to `hash`. */
 uint64_t fingerprint_hash_numbers(uint64_t hash, const uint64_t *numbers, size_t n);

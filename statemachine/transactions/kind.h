@@ -134,6 +134,8 @@ struct txn_actions {
     int (*check_settlement)(struct apply *a, const struct txn *t, enum doubt_decision decision);
     /* Commit one that was in doubt.  Saves. */
     void (*settle_commit)(struct apply *a, struct assent_bytes xid, struct txn *t);
+    /* An operator has reviewed its outcome, which is saved. */
+    void (*follow_review)(struct apply *a, struct assent_bytes xid, const struct txn *t);
     /* It has left SUSPENDED: plan its deadline and call txn_resume_branches().  Saves. */
     void (*resume)(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t skipped);
     /* For txn_hurry(), before its calls.  True: something else of it has failed. */
@@ -157,6 +159,8 @@ struct txn_views {
      * `name`.  False: nothing. */
     bool (*describe_wait)(struct sm *sm, int64_t now_us, struct assent_bytes xid, const struct txn *t,
                           struct sm_wait *wait, struct store_key *name);
+    /* Write the pairs `signal` and `undoName`, which say what its own call undoes. */
+    void (*show_undo)(struct store_txn *store, struct assent_bytes xid, struct codec_writer *out);
     /* Since when the work at `branch`, which may be empty, could have been done.  Counts the rows read. */
     int64_t (*find_ready_us)(struct sm *sm, struct assent_bytes xid, const struct txn *t,
                              struct assent_bytes branch, uint32_t *rows);

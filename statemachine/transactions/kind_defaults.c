@@ -112,6 +112,12 @@ const char *kind_name_mode(const struct txn *t)
     return txn_mode_name(t->mode);
 }
 
+void kind_show_no_undo(struct store_txn *, struct assent_bytes, struct codec_writer *out)
+{
+    codec_pair_cstr(out, "signal", "");
+    codec_pair_cstr(out, "undoName", "");
+}
+
 const char *kind_find_no_label(const struct txn *)
 {
     return nullptr;

@@ -39,6 +39,7 @@ uint32_t kind_count_no_pairs(struct store_txn *store, struct assent_bytes xid, c
 void kind_show_nothing(struct apply *a, struct assent_bytes xid, const struct txn *t);
 bool kind_describe_no_wait(struct sm *sm, int64_t now_us, struct assent_bytes xid, const struct txn *t,
                            struct sm_wait *wait, struct store_key *name);
+void kind_show_no_undo(struct store_txn *store, struct assent_bytes xid, struct codec_writer *out);
 int64_t kind_find_phase_us(struct sm *sm, struct assent_bytes xid, const struct txn *t,
                            struct assent_bytes branch, uint32_t *rows);
 enum sm_fate kind_find_no_fate(struct store_txn *store, struct assent_bytes xid, const struct txn *t);

@@ -3,14 +3,6 @@
 
 #include "statemachine/transactions/kind.h"
 
-/* A wait that timed out, the run that followed it, and the confirm or the compensation. */
-enum { EVENT_TIMEOUT, EVENT_RUN, EVENT_END, EVENT_NR };
-
-struct story_event {
-    const char *name; /* NULL: there is none */
-    int64_t time_us;  /* 0: not recorded */
-};
-
 struct step {
     const struct txn *t;
     const struct branch_plan *plan;
@@ -103,26 +95,33 @@ static const char *name_end(const struct step *s)
 /* One command can end several steps, so times alone do not order them.  The decision has the rank 0. */
 static int64_t rank_event(const struct txn *t, int64_t ordinal, int64_t event)
 {
-    if (event != EVENT_END)
-        return (ordinal - t->branches) * EVENT_END + event;
+    if (event != STORY_END)
+        return (ordinal - t->branches) * STORY_END + event;
     return is_rolling_back(t) ? t->branches - ordinal : ordinal + 1;
+}
+
+struct step_story story_derive(const struct txn *t, const struct branch_plan *plan,
+                               const struct branch_progress *p, const struct history_view *view)
+{
+    const struct step s = {t, plan, p, &view->facts, view->is_run_by_cluster};
+    return (struct step_story){{
+        [STORY_TIMEOUT] = {has_timed_out(&s) ? "TIMED_OUT" : NULL, s.facts->ran_us},
+        [STORY_RUN] = find_run(&s),
+        [STORY_END] = {name_end(&s), p->finished_us != 0 ? p->finished_us : t->decided_us},
+    }};
 }
 
 void story_write_pair(struct apply *a, const struct txn *t, uint32_t ordinal, const struct branch_plan *plan,
                       const struct branch_progress *p, const struct history_view *view)
 {
-    const struct step s = {t, plan, p, &view->facts, view->is_run_by_cluster};
-    const struct story_event events[EVENT_NR] = {
-        [EVENT_TIMEOUT] = {has_timed_out(&s) ? "TIMED_OUT" : NULL, s.facts->ran_us},
-        [EVENT_RUN] = find_run(&s),
-        [EVENT_END] = {name_end(&s), p->finished_us != 0 ? p->finished_us : t->decided_us},
-    };
+    const struct step_story story = story_derive(t, plan, p, view);
+    const struct story_event *events = story.events;
     uint32_t n = 0;
-    for (uint32_t i = 0; i < EVENT_NR; i++)
+    for (uint32_t i = 0; i < STORY_EVENT_NR; i++)
         n += events[i].name != NULL;
     codec_cstr(a->out, "story");
     codec_list(a->out, n);
-    for (uint32_t i = 0; i < EVENT_NR; i++) {
+    for (uint32_t i = 0; i < STORY_EVENT_NR; i++) {
         if (events[i].name == NULL)
             continue;
         codec_map(a->out, 3);

@@ -22,7 +22,7 @@ static_assert(SHOWN_BYTES_MAX + 2 * ASSENT_PAYLOAD_BYTES_MAX < ASSENT_FRAME_BYTE
 uint32_t txn_count_head_pairs(const struct txn *t)
 {
     return 19u + RETRY_PAIRS + (txn_get_kind(t)->views->find_label(t) != NULL) +
-           txn_get_traits(t)->is_tree_top;
+           (txn_get_traits(t)->is_tree_top ? 2 : 0);
 }
 
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,
@@ -51,8 +51,10 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
     const char *label = txn_get_kind(t)->views->find_label(t);
     if (label != NULL)
         codec_pair_bool(out, label, true);
-    if (txn_get_traits(t)->is_tree_top)
+    if (txn_get_traits(t)->is_tree_top) {
         codec_pair_bool(out, "call", true);
+        codec_pair_text(out, "processXid", scoped_name(t->parent, NULL));
+    }
 }
 
 static size_t plan_size(const struct branch_plan *p)

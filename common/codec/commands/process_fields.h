@@ -12,6 +12,7 @@
 #define SIGNING_KEY   TEXT("signingKey", REQ | FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX)
 #define HARMLESS      BOOL("harmless", SINCE(LEVEL_FORWARD_PROCESSES))
 #define ATTEMPT       UINT("attempt", SINCE(LEVEL_FORWARD_PROCESSES), UINT32_MAX)
+#define LABEL(n)      TEXT(n, FIELD_VOLATILE | SINCE(LEVEL_PROCESS_STORIES), ASSENT_NAME_BYTES_MAX)
 /* A process may wait longer than a transaction, and until the end of the year 9999. */
 #define WAIT_MS_MAX  (100 * TIME_MS_MAX)
 #define UNTIL_MS_MAX UINT64_C(253402300799999)
@@ -20,6 +21,9 @@ static const struct field declared_signal_fields[] = {
     [PROCESS_DECLARED_NAME] = NAME("name", REQ),
     [PROCESS_DECLARED_HAS_UNDO] = BOOL("hasUndo", 0),
     [PROCESS_DECLARED_HARMLESS] = HARMLESS,
+    [PROCESS_DECLARED_UNDO_NAME] = LABEL("undoName"),
+    [PROCESS_DECLARED_TYPE] = LABEL("type"),
+    [PROCESS_DECLARED_SHAPE] = WORD("shape", FIELD_VOLATILE | SINCE(LEVEL_PROCESS_STORIES), WORDS_SHAPE),
     END,
 };
 static const struct field process_start_fields[] = {
@@ -44,6 +48,7 @@ static const struct field process_start_fields[] = {
     [PROCESS_START_OF_ROW + OF_ROW_RESOURCE] = NAME("ofRow", FIELD_INTERNAL),
     [PROCESS_START_OF_ROW + OF_ROW_CREATED_US] = UINT("rowCreatedUs", FIELD_INTERNAL, 0),
     [PROCESS_START_OF_ROW + OF_ROW_MAY_HAVE_RUN] = BOOL("mayHaveRun", FIELD_INTERNAL),
+    [PROCESS_START_UNDO_NAME] = LABEL("undoName"),
     END,
 };
 static const struct field process_signal_fields[] = {
@@ -55,6 +60,7 @@ static const struct field process_signal_fields[] = {
     WHO_AND_WHY(PROCESS_SIGNAL_BY),
     [PROCESS_SIGNAL_OF_ROW] = NAME("ofRow", FIELD_INTERNAL),
     [PROCESS_SIGNAL_HARMLESS] = HARMLESS,
+    [PROCESS_SIGNAL_STATE] = TEXT("state", SINCE(LEVEL_PROCESS_STORIES), WORD_BYTES_MAX),
     END,
 };
 static const struct field process_cancel_fields[] = {
@@ -151,6 +157,12 @@ static const struct field process_finish_fields[] = EXIT_FIELDS;
 static const struct field query_process_fields[] = {
     [QUERY_PROCESS_XID] = XID("xid", REQ),
     [QUERY_PROCESS_WAIT_MS] = UINT("waitMs", 0, TIME_MS_MAX),
+    END,
+};
+static const struct field query_process_story_fields[] = {
+    [QUERY_PROCESS_STORY_XID] = XID("xid", REQ),
+    [QUERY_PROCESS_STORY_AFTER] = TEXT("after", 0, WORD_BYTES_MAX),
+    [QUERY_PROCESS_STORY_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
     END,
 };
 

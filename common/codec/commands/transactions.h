@@ -77,6 +77,7 @@
     X(QUERY_TXN_STATUS, 48, txn_status, FOR(VIEWER)) \
     X(QUERY_TXN, 49, txn, FOR(VIEWER)) \
     X(QUERY_PROCESS, 105, process, FOR(VIEWER)) \
+    X(QUERY_PROCESS_STORY, 125, process_story, FOR(VIEWER)) \
     X(QUERY_TXN_LIST, 50, txn_list, FOR(VIEWER)) \
     /* transactions by mode and status, for metrics and statistics */ \
     X(QUERY_TXN_COUNTS, 51, txn_counts, FOR(VIEWER)) \

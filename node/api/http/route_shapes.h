@@ -5,6 +5,7 @@
 
 /* clang-format off */
 #include "common/codec/parameters.h"
+#include "common/codec/commands/process.h"
 #include "common/codec/values.h"
 #include "node/api/http/answers.h"
 #include "node/leader/wait_call.h"
@@ -128,7 +129,8 @@ SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("s
         TEXT("businessType"), TEXT("businessKey"), TEXT("owner"), TEXT("reason"), UINT("branchCount"),       \
         UINT("pendingCount"), UINT("timeoutMs"), RETRIES, TIME("createdUs"), TIME("deadlineUs"),             \
         TIME("decidedUs"), TIME("finishedUs"), UINT("token"), UINT("failures"), TEXT("lastError"),           \
-        WORD_IF("outcome", WORDS_OUTCOME), MAYBE(BOOL, "sagaSteps"), MAYBE(BOOL, "process"), MAYBE(BOOL, "call")
+        WORD_IF("outcome", WORDS_OUTCOME), MAYBE(BOOL, "sagaSteps"), MAYBE(BOOL, "process"),               \
+        MAYBE(BOOL, "call"), MAYBE(TEXT, "processXid")
 
 SHAPE(statement, "StatementShown", TEXT("sql"), BOOL("any"));
 SHAPE(story_event, "StoryEvent",
@@ -176,7 +178,7 @@ SHAPE(cause, "Cause", TEXT("code"), MAYBE(TEXT, "op"), MAYBE(TEXT, "action"), MA
     }
 #define CALL                                                                                                 \
     TEXT("branch"), TEXT("step"), WORD("op", "try confirm cancel action compensate query callback"),         \
-        TEXT("url")
+        TEXT("url"), TEXT("signal"), TEXT("undoName")
 SHAPE(pending_call, "PendingCall", CALL, CAUSE("failure"), {"actions", ANSWER_NAMES});
 SHAPE(planned_call, "PlannedCall", TEXT("xid"), CALL, TIME("dueUs"));
 SHAPE(action_preview, "ActionPreview", WORD("action", WORDS_ACTION), BOOL("hasEffect"),
@@ -463,13 +465,21 @@ SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "v
       MAYBE(BOOL, "valueOmitted"), UINT("atMs"),
       WORD("state", "UNUSED USED UNDOING UNDONE FLAGGED DISCARDED"),
       MAYBE(UINT, "position"), MAYBE(UINT, "undoneMs"));
+SHAPE(declared_signal, "DeclaredSignal", TEXT("name"), TEXT("type"), WORD_IF("shape", WORDS_SHAPE),
+      TEXT("undoName"));
+SHAPE(process_event, "ProcessEvent", TIME("timeUs"), INT("rank"),
+      WORD("kind", ENTRY_KINDS " step signal start"),
+      TEXT("event"), TEXT("name"), MAYBE(UINT, "position"), MAYBE(TEXT, "xid"), MAYBE(UINT, "attempts"),
+      MAYBE(TEXT, "message"), MAYBE(BOOL, "isOneStep"), MAYBE(TEXT, "step"), MAYBE(JSON, "payload"),
+      MAYBE(TEXT, "branch"), MAYBE(TEXT, "failure"), MAYBE(TEXT, "undoName"));
+SHAPE(process_story, "ProcessStory", LIST("events", process_event), BOOL("stepsOmitted"), NEXT);
 SHAPE(process, "Process", TEXT("xid"), MAYBE(TEXT, "incarnation"), TEXT("name"), UINT("version"),
       JSON("input"), JSON("context"), UINT("startedMs"), TEXT("startId"), UINT("round"),
       WORD("status", WORDS_STATUS), UINT("failures"),
       {"outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME}, MAYBE(JSON, "result"), MAYBE(TEXT, "reason"),
       MAYBE(BOOL, "failed"), MAYBE(TEXT, "error"), MAYBE(UINT, "undoneMs"),
       {"current", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_position}, LIST("journal", process_entry),
-      LIST("signals", process_signal));
+      LIST("signals", process_signal), LIST("declaredSignals", declared_signal));
 SHAPE(signalled, "Signalled", TEXT("xid"), WORD("status", WORDS_STATUS),
       WORD("fate", "STORED REPEATED UNDONE FLAGGED DISCARDED"));
 SHAPE(process_advanced, "ProcessAdvanced", TEXT("xid"), WORD("status", WORDS_STATUS), UINT("position"),

@@ -80,6 +80,8 @@ const struct route routes[] = {
      "End a process without its function, and keep its work."},
     {"GET", "/process/{xid}", ROUTE_QUERY, QUERY_PROCESS, &process,
      "Get the status, the journal and the signals of a process."},
+    {"GET", "/process/{xid}/story", ROUTE_QUERY, QUERY_PROCESS_STORY, &process_story,
+     "List what has happened in a process, in order."},
     {"POST", "/transaction/acknowledge", ROUTE_COMMAND, COMMAND_BRANCH_ACKNOWLEDGE, &acknowledged,
      "Report the outcome of an asynchronous step."},
     {"GET", "/transaction/status/{xid}", ROUTE_QUERY, QUERY_TXN_STATUS, &standing,

@@ -67,6 +67,7 @@ const struct txn_views call_views = {
     .count_pairs = caller_count_pairs,
     .show = txn_show_query,
     .describe_wait = kind_describe_no_wait,
+    .show_undo = kind_show_no_undo,
     .find_ready_us = kind_find_phase_us,
 };
 

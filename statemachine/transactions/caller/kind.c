@@ -154,6 +154,7 @@ const struct txn_actions caller_actions = {
     .check = check_action,
     .check_settlement = kind_allow_settlement,
     .settle_commit = doubt_commit,
+    .follow_review = kind_follow_nothing,
     .resume = resume,
     .hurry = kind_hurry_nothing,
     .hash_state = fingerprint_hash_branches,
@@ -174,5 +175,6 @@ const struct txn_views caller_views = {
     .count_pairs = caller_count_pairs,
     .show = txn_show_query,
     .describe_wait = kind_describe_no_wait,
+    .show_undo = kind_show_no_undo,
     .find_ready_us = kind_find_phase_us,
 };

@@ -215,6 +215,7 @@ const struct txn_actions message_actions = {
     .check = kind_allow_action,
     .check_settlement = kind_allow_settlement,
     .settle_commit = doubt_commit,
+    .follow_review = kind_follow_nothing,
     .resume = resume,
     .hurry = hurry,
     .hash_state = fingerprint_hash_branches,
@@ -253,6 +254,7 @@ const struct txn_views message_views = {
     .count_pairs = count_pairs,
     .show = show,
     .describe_wait = describe_wait,
+    .show_undo = kind_show_no_undo,
     .find_ready_us = kind_find_phase_us,
 };
 

@@ -226,12 +226,7 @@ static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct 
 
 static int check_state(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct order *o)
 {
-    if (o->state.size == 0)
-        return ASSENT_OK;
-    const struct fingerprint present = fingerprint_make(a, xid, t);
-    if (bytes_equal(o->state, bytes_of(present.text)))
-        return ASSENT_OK;
-    return refuse(a, ASSENT_CONFLICT, "the transaction has changed since the preview");
+    return fingerprint_check(a, xid, t, o->state);
 }
 
 int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)

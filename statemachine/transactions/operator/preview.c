@@ -119,12 +119,16 @@ void preview_write_call(struct store_txn *store, struct codec_writer *out, struc
                         uint32_t ordinal, enum sm_op op)
 {
     struct branch_plan plan = {.name = bytes_of(SM_WHOLE)};
+    struct txn t;
     if (is_of_whole(op) || !branch_plan_load_head(store, xid, ordinal, &plan)) /* a process has no branches */
         plan.url[op] = txn_callback_load_url(store, xid);
     codec_pair_text(out, "branch", plan.name);
     codec_pair_text(out, "step", plan.step);
     codec_pair_cstr(out, "op", sm_op_name(op));
     codec_pair_text(out, "url", plan.url[op]);
+    const bool exists = txn_load(store, xid, &t);
+    assert(exists);
+    txn_get_kind(&t)->views->show_undo(store, xid, out);
 }
 
 /* The next call after `*place` that the draft has planned.  Earlier ones are not the action's. */

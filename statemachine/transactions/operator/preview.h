@@ -27,7 +27,7 @@ bool preview_allows_in_bulk(const struct apply *query, struct assent_bytes xid, 
                             int64_t *budget);
 
 /* The pairs that name a call: `branch`, `step`, `op` and `url`.  A query or callback has no `ordinal`. */
-#define PREVIEW_CALL_PAIRS 4
+#define PREVIEW_CALL_PAIRS 6
 void preview_write_call(struct store_txn *store, struct codec_writer *out, struct assent_bytes xid,
                         uint32_t ordinal, enum sm_op op);
 

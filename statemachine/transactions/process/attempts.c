@@ -100,6 +100,8 @@ bool process_take_failed(struct apply *a, struct process *p)
         process_load_entry(p, p->state.length, &entry);
         entry.is_refused = arg_bool(&failed, PROCESS_FAILED_REFUSED, false);
         entry.data = message;
+        if (a->level >= LEVEL_PROCESS_STORIES)
+            entry.at_ms = (uint64_t)a->wall_us / 1000;
         process_put_entry(p, &entry);
     }
     if (arg_present(&failed, PROCESS_FAILED_OUTCOME))
@@ -171,6 +173,7 @@ static void open_attempt(struct apply *a, struct process *p, const struct attemp
     call->deadline_us = a->now_us + (int64_t)attempt->timeout_ms * 1000;
     timer_set(a->txn, call->deadline_us, TIMER_TXN, attempt->xid);
     txn_save(a, attempt->xid, call);
+    process_keep_attempt(a, p);
     if (s->attempts > 0)
         process_load_entry(p, s->length, &before);
     if (s->attempts == 0 || !bytes_equal(key_bytes(&before.name), attempt->name)) {

@@ -38,6 +38,15 @@ static bool is_costly(struct store_txn *store, struct assent_bytes xid, const st
     return false;
 }
 
+bool process_has_effect(struct store_txn *store, struct assent_bytes xid, const struct txn *call)
+{
+    struct branch_progress progress;
+    for (uint32_t i = 0; i < call->branches; i++)
+        if (branch_progress_read(store, xid, i, &progress) && progress.history.undo == BRANCH_UNDO_DONE)
+            return true;
+    return is_flagged(call);
+}
+
 /* Is nothing left of its rollback but the failing compensations of steps that have failed themselves? */
 static bool is_lingering(struct store_txn *store, struct assent_bytes xid, const struct txn *call)
 {

@@ -175,6 +175,7 @@ const struct txn_actions process_actions = {
     .check = kind_allow_action,
     .check_settlement = check_settlement,
     .settle_commit = process_settle_commit,
+    .follow_review = process_review_calls,
     .resume = resume,
     .hurry = hurry_awaited_call,
     .hash_state = hash_process,
@@ -231,6 +232,7 @@ const struct txn_views process_views = {
     .count_pairs = count_pairs,
     .show = show,
     .describe_wait = describe_wait,
+    .show_undo = process_show_undo,
     .find_ready_us = find_ready_us,
 };
 

@@ -91,6 +91,9 @@ bool process_has_all_rows(struct store_txn *store, struct assent_bytes xid, cons
     for (uint32_t i = 0; i < p.state.signals; i++)
         if (!process_has_row(&p, PROCESS_ROW_SIGNAL, i))
             return false;
+    for (uint32_t i = 0; i < p.state.past_attempts; i++)
+        if (!process_has_row(&p, PROCESS_ROW_ATTEMPT, i))
+            return false;
     return has_journal(&p) && has_unused_signals(&p);
 }
 

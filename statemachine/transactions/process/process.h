@@ -15,6 +15,7 @@
  *   advance.c   the operations of a run   proceed.c  whatever is due next   dates.c    the wall clock
  *   attempts.c  their calls               calls.c    what follows a call    exits.c    operators' exits
  *   view.c      the status, and the bodies of callbacks                     move.h     to another cluster
+ *   past.c      failed attempts           story.c    all events in order
  *
  * Only a decision undoes a process.  After any other failure it stays ACTIVE, and runs again with back-off.
  *
@@ -46,6 +47,9 @@ void process_settle_commit(struct apply *a, struct assent_bytes xid, struct txn 
 /* Go on without the undo that is due, and reload `t`. */
 void process_skip_undo(struct apply *a, struct assent_bytes xid, struct txn *t);
 
+/* Review the outcomes of its calls too. */
+void process_review_calls(struct apply *a, struct assent_bytes xid, const struct txn *t);
+
 /* ---- for queries ---- */
 
 /* What it waits for, beside its own call.  The state that an action names depends on it (fingerprint.h). */
@@ -61,6 +65,8 @@ struct process_wait process_find_wait(struct store_txn *store, const struct wall
 /* The pair "current" of a process that has an open position. */
 uint32_t process_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 void process_show_current(struct apply *a, struct assent_bytes xid);
+/* The pairs "signal" and "undoName" of the undo that is due. */
+void process_show_undo(struct store_txn *store, struct assent_bytes xid, struct codec_writer *out);
 
 /* ---- for the executor ---- */
 

@@ -113,8 +113,8 @@ static void encode_state(struct row_writer *w, const struct process_state *s)
     row_put_u32(w, s->undone_signal);
     const bool flags[] = {s->repeats_without_limit, s->has_step_call,          s->must_stop, s->must_fail,
                           s->has_lingering_calls,   s->is_finished_by_operator};
-    const uint32_t counts[] = {s->discards, s->round, s->costly_attempts, s->ended_positions,
-                               s->kept_signals};
+    const uint32_t counts[] = {s->discards,        s->round,        s->costly_attempts,
+                               s->ended_positions, s->kept_signals, s->past_attempts};
     if (memcmp(flags, (const bool[sizeof flags]){}, sizeof flags) == 0 &&
         memcmp(counts, (const uint8_t[sizeof counts]){}, sizeof counts) == 0)
         return;
@@ -137,6 +137,7 @@ static void decode_newer_state(struct assent_bytes row, struct process_state *s)
     s->costly_attempts = row_take_u32(&row);
     s->ended_positions = row_take_u32(&row);
     s->kept_signals = row_take_u32(&row);
+    s->past_attempts = row_take_u32(&row);
     row_require(s->ended_positions <= s->length && (!s->has_step_call || s->attempts > 0));
 }
 
@@ -238,9 +239,8 @@ struct process_start_id process_make_start_id(const struct process *p)
     return id;
 }
 
-static void decode_entry(struct assent_bytes row, struct process_entry *entry)
+static void take_entry(struct assent_bytes row, struct process_entry *entry)
 {
-    take_format(&row);
     entry->kind = (enum entry_kind)take_enum(&row, ENTRY_SLEEP);
     entry->outcome = (enum entry_outcome)take_enum(&row, ENTRY_TIMEOUT);
     entry->is_refused = row_take_u8(&row) != 0;
@@ -251,23 +251,91 @@ static void decode_entry(struct assent_bytes row, struct process_entry *entry)
     entry->data = row_take_bytes(&row);
 }
 
+static void decode_entry(struct assent_bytes row, struct process_entry *entry)
+{
+    take_format(&row);
+    take_entry(row, entry);
+}
+
 void process_load_entry(const struct process *p, uint32_t position, struct process_entry *entry)
 {
     decode_entry(get_row(p, PROCESS_ROW_ENTRY, position), entry);
 }
 
+static void encode_entry(struct row_writer *w, const struct process_entry *entry)
+{
+    row_put_u8(w, (uint8_t)entry->kind);
+    row_put_u8(w, (uint8_t)entry->outcome);
+    row_put_u8(w, entry->is_refused);
+    row_put_u32(w, entry->signal);
+    row_put_u64(w, entry->at_ms);
+    row_put_bytes(w, key_bytes(&entry->name));
+    row_put_bytes(w, key_bytes(&entry->call));
+    row_put_bytes(w, entry->data);
+}
+
 void process_put_entry(const struct process *p, const struct process_entry *entry)
 {
     struct row_writer w = begin_row(entry->data);
-    row_put_u8(&w, (uint8_t)entry->kind);
-    row_put_u8(&w, (uint8_t)entry->outcome);
-    row_put_u8(&w, entry->is_refused);
-    row_put_u32(&w, entry->signal);
-    row_put_u64(&w, entry->at_ms);
-    row_put_bytes(&w, key_bytes(&entry->name));
-    row_put_bytes(&w, key_bytes(&entry->call));
-    row_put_bytes(&w, entry->data);
+    encode_entry(&w, entry);
     finish_row(p, PROCESS_ROW_ENTRY, p->state.length, &w);
+}
+
+static void decode_attempt(struct assent_bytes row, struct process_attempt *attempt)
+{
+    take_format(&row);
+    attempt->position = row_take_u32(&row);
+    attempt->count = row_take_u32(&row);
+    attempt->has_effect = row_take_u8(&row) != 0;
+    take_entry(row, &attempt->entry);
+}
+
+void process_load_attempt(const struct process *p, uint32_t number, struct process_attempt *attempt)
+{
+    decode_attempt(get_row(p, PROCESS_ROW_ATTEMPT, number), attempt);
+}
+
+void process_put_attempt(const struct process *p, uint32_t number, const struct process_attempt *attempt)
+{
+    struct row_writer w = begin_row(attempt->entry.data);
+    row_put_u32(&w, attempt->position);
+    row_put_u32(&w, attempt->count);
+    row_put_u8(&w, attempt->has_effect);
+    encode_entry(&w, &attempt->entry);
+    finish_row(p, PROCESS_ROW_ATTEMPT, number, &w);
+}
+
+static struct process_label decode_label(struct assent_bytes row)
+{
+    struct process_label label;
+    take_format(&row);
+    label.undo_name = row_take_bytes(&row);
+    label.type = row_take_bytes(&row);
+    label.shape = row_take_bytes(&row);
+    row_require(label.undo_name.size <= ASSENT_NAME_BYTES_MAX);
+    return label;
+}
+
+struct process_label process_load_label(const struct process *p, struct assent_bytes name)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    const bool exists =
+        store_get(p->store, STORE_BRANCHES, process_make_key(&k, p, PROCESS_ROW_LABEL, name), &row);
+    return exists ? decode_label(row) : (struct process_label){};
+}
+
+void process_put_label(const struct process *p, struct assent_bytes name, const struct process_label *label)
+{
+    struct store_key k;
+    if (label->undo_name.size + label->type.size + label->shape.size == 0)
+        return;
+    struct row_writer w = begin_row(nothing);
+    row_put_bytes(&w, label->undo_name);
+    row_put_bytes(&w, label->type);
+    row_put_bytes(&w, label->shape);
+    usage_put(p->store, STORE_BRANCHES, process_make_key(&k, p, PROCESS_ROW_LABEL, name), row_written(&w));
+    free(w.base);
 }
 
 static void decode_signal(struct assent_bytes row, struct process_signal *signal)
@@ -311,7 +379,8 @@ void process_check_row(struct assent_bytes key, struct assent_bytes value)
     struct process_state state;
     struct process_entry entry;
     struct process_signal signal;
-    const uint8_t kind = take_enum(&key, PROCESS_ROW_ID);
+    struct process_attempt attempt;
+    const uint8_t kind = take_enum(&key, PROCESS_ROW_LABEL);
     if (kind == PROCESS_ROW_STATE)
         decode_state(value, &state);
     else if (kind == PROCESS_ROW_START)
@@ -320,6 +389,10 @@ void process_check_row(struct assent_bytes key, struct assent_bytes value)
         decode_entry(value, &entry);
     else if (kind == PROCESS_ROW_SIGNAL)
         decode_signal(value, &signal);
+    else if (kind == PROCESS_ROW_ATTEMPT)
+        decode_attempt(value, &attempt);
+    else if (kind == PROCESS_ROW_LABEL)
+        (void)decode_label(value);
     else
         row_require(kind == PROCESS_ROW_NAME ? value.size == 1
                                              : kind != PROCESS_ROW_UNUSED || key.size > sizeof(uint64_t));

@@ -9,7 +9,9 @@
  *   SIGNAL ordinal         -> struct process_signal
  *   NAME name              -> whether signals of this name have an undo, or are harmless
  *   UNUSED name 0 ordinal  -> nothing
- *   ID name 0 id           -> nothing */
+ *   ID name 0 id           -> nothing
+ *   ATTEMPT number         -> struct process_attempt
+ *   LABEL name             -> struct process_label; without a name, that of the start */
 #ifndef STATEMACHINE_PROCESS_ROWS_H
 #define STATEMACHINE_PROCESS_ROWS_H
 
@@ -24,7 +26,9 @@ enum process_row {
     PROCESS_ROW_SIGNAL,
     PROCESS_ROW_NAME,
     PROCESS_ROW_UNUSED,
-    PROCESS_ROW_ID
+    PROCESS_ROW_ID,
+    PROCESS_ROW_ATTEMPT = 20,
+    PROCESS_ROW_LABEL
 };
 enum process_phase { PROCESS_RUNNING, PROCESS_CALLING, PROCESS_WAITING };
 enum process_undo { PROCESS_UNDO_NONE, PROCESS_UNDO_SIGNAL, PROCESS_UNDO_START };
@@ -76,6 +80,7 @@ struct process_state {
     uint32_t ended_positions;
     bool is_finished_by_operator;
     uint32_t kept_signals; /* that it had then; these are not undone */
+    uint32_t past_attempts;
 };
 
 /* A loaded process.  `xid` is borrowed from the caller, and must not point into the store. */
@@ -96,6 +101,18 @@ struct process_entry {
     uint64_t at_ms;
     struct store_key name, call;
     struct assent_bytes data; /* the result or the message of a call */
+};
+
+/* One that has failed, and that another has followed.  Several that have had no effect may share a row. */
+struct process_attempt {
+    uint32_t position, count;
+    bool has_effect;
+    struct process_entry entry; /* of the last of them */
+};
+
+/* What operators are told about a signal or the start.  Each text may be empty. */
+struct process_label {
+    struct assent_bytes undo_name, type, shape;
 };
 
 /* All but `value` is a copy. */
@@ -132,6 +149,10 @@ void process_load_entry(const struct process *p, uint32_t position, struct proce
 void process_put_entry(const struct process *p, const struct process_entry *entry);
 void process_load_signal(const struct process *p, uint32_t ordinal, struct process_signal *signal);
 void process_put_signal(const struct process *p, uint32_t ordinal, const struct process_signal *signal);
+void process_load_attempt(const struct process *p, uint32_t number, struct process_attempt *attempt);
+void process_put_attempt(const struct process *p, uint32_t number, const struct process_attempt *attempt);
+struct process_label process_load_label(const struct process *p, struct assent_bytes name);
+void process_put_label(const struct process *p, struct assent_bytes name, const struct process_label *label);
 /* The prefix of a kind of rows, followed by `name` unless that is empty. */
 struct assent_bytes process_make_key(struct store_key *k, const struct process *p, enum process_row kind,
                                      struct assent_bytes name);
@@ -213,6 +234,14 @@ void process_stop_call(struct apply *a, struct assent_bytes xid);
 void process_reopen_call(struct apply *a, struct process *p, const struct process_entry *entry);
 /* Has a call of one step more than that step to undo? */
 bool process_has_other_work(struct store_txn *store, struct assent_bytes xid, const struct txn *call);
+
+/* Has the transaction of a failed attempt had a step that committed, or an outcome? */
+bool process_has_effect(struct store_txn *store, struct assent_bytes xid, const struct txn *call);
+
+/* ---- past.c ---- */
+
+/* The entry at the open position is about to be replaced. */
+void process_keep_attempt(struct apply *a, struct process *p);
 
 /* ---- signal.c ---- */
 

@@ -9,6 +9,7 @@
 
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/fingerprint.h"
 #include "statemachine/transactions/process/rows.h"
 
 enum declaration { UNDECLARED, DECLARED, DECLARED_HARMLESS, DECLARED_WITH_UNDO };
@@ -191,6 +192,8 @@ int process_signal(struct apply *a)
         return rv;
     if (get_id(c).size > 0 && store_get(a->txn, STORE_BRANCHES, make_id_key(&k, a, &p), &row))
         return write_fate(a, &p, "REPEATED");
+    if ((rv = fingerprint_check(a, p.xid, &p.txn, arg_bytes(c, PROCESS_SIGNAL_STATE))) != ASSENT_OK)
+        return rv;
     if (!arg_present(c, PROCESS_SIGNAL_HAS_UNDO) && find_declaration(&p, name) == UNDECLARED)
         return refuse(a, ASSENT_INVALID, "name: the process has no signal %.*s", (int)name.size,
                       (const char *)name.base);

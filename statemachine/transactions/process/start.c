@@ -110,7 +110,15 @@ int process_start(struct apply *a)
         process_declare_signal(&p, codec_as_bytes(codec_at(signal, PROCESS_DECLARED_NAME)),
                                codec_as_bool(codec_at(signal, PROCESS_DECLARED_HAS_UNDO)),
                                codec_as_bool(codec_at(signal, PROCESS_DECLARED_HARMLESS)));
+        process_put_label(&p, codec_as_bytes(codec_at(signal, PROCESS_DECLARED_NAME)),
+                          &(struct process_label){
+                              .undo_name = codec_as_bytes(codec_at(signal, PROCESS_DECLARED_UNDO_NAME)),
+                              .type = codec_as_bytes(codec_at(signal, PROCESS_DECLARED_TYPE)),
+                              .shape = codec_as_bytes(codec_at(signal, PROCESS_DECLARED_SHAPE)),
+                          });
     }
+    process_put_label(&p, bytes_of(""),
+                      &(struct process_label){.undo_name = arg_bytes(c, PROCESS_START_UNDO_NAME)});
     process_save(a, &p);
     outbox_record_start(a, p.xid, &p.txn, PROCESS_START_OF_ROW);
     return txn_answer_begin(a, p.xid, &p.txn, true);

@@ -187,6 +187,44 @@ void process_show_current(struct apply *a, struct assent_bytes xid)
         write_current(a, &p);
 }
 
+void process_show_undo(struct store_txn *store, struct assent_bytes xid, struct codec_writer *out)
+{
+    struct process p;
+    struct process_signal signal = {};
+    const bool undoes = process_load(store, xid, &p) && p.state.undo != PROCESS_UNDO_NONE;
+    if (undoes && p.state.undo == PROCESS_UNDO_SIGNAL)
+        process_load_signal(&p, p.state.undone_signal, &signal);
+    codec_pair_text(out, "signal", key_bytes(&signal.name));
+    codec_pair_text(out, "undoName",
+                    undoes ? process_load_label(&p, key_bytes(&signal.name)).undo_name : bytes_of(""));
+}
+
+/* Only counts them without `out`. */
+static uint32_t write_declared_signals(const struct process *p, struct codec_writer *out)
+{
+    struct store_key prefix;
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    uint32_t n = 0;
+    store_cursor_open_prefix(&cursor, p->store, STORE_BRANCHES,
+                             process_make_key(&prefix, p, PROCESS_ROW_NAME, bytes_of("")));
+    for (bool found = store_cursor_seek(&cursor, key_bytes(&prefix), &key, nullptr); found;
+         found = store_cursor_next(&cursor, &key, nullptr), n++) {
+        if (out == nullptr)
+            continue;
+        (void)row_take(&key, prefix.size);
+        const struct assent_bytes name = bytes_take_to(&key, 0);
+        const struct process_label label = process_load_label(p, name);
+        codec_map(out, 4);
+        codec_pair_text(out, "name", name);
+        codec_pair_text(out, "type", label.type);
+        codec_pair_text(out, "shape", label.shape);
+        codec_pair_text(out, "undoName", label.undo_name);
+    }
+    store_cursor_close(&cursor);
+    return n;
+}
+
 static uint32_t find_awaited_position(const struct process *p)
 {
     const struct process_state *s = &p->state;
@@ -244,7 +282,7 @@ int query_process(struct apply *a)
     const bool has_result =
         (txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED) && !p.state.is_finished_by_operator;
     const uint64_t undone_ms = process_load_start(&p).undone_ms;
-    codec_map(out, 12 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
+    codec_map(out, 13 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
                        has_result + has_current(&p) + (undone_ms > 0));
     codec_pair_text(out, "xid", scoped_name(p.xid, NULL));
     txn_show_incarnation(out, t);
@@ -272,5 +310,8 @@ int query_process(struct apply *a)
     codec_list(out, p.state.signals);
     for (uint32_t i = 0; i < p.state.signals; i++)
         write_signal(&p, i, &budget, out);
+    codec_cstr(out, "declaredSignals");
+    codec_list(out, write_declared_signals(&p, nullptr));
+    (void)write_declared_signals(&p, out);
     return ASSENT_OK;
 }

@@ -138,6 +138,7 @@ const struct txn_actions saga_actions = {
     .check = kind_allow_action,
     .check_settlement = kind_allow_settlement,
     .settle_commit = settle_commit,
+    .follow_review = kind_follow_nothing,
     .resume = resume,
     .hurry = kind_hurry_nothing,
     .hash_state = fingerprint_hash_branches,
@@ -202,6 +203,7 @@ const struct txn_views saga_views = {
     .count_pairs = count_pairs,
     .show = show,
     .describe_wait = kind_describe_no_wait,
+    .show_undo = kind_show_no_undo,
     .find_ready_us = find_ready_us,
 };
 

@@ -202,6 +202,7 @@ const struct txn_actions two_phase_actions = {
     .check = kind_allow_action,
     .check_settlement = kind_allow_settlement,
     .settle_commit = doubt_commit,
+    .follow_review = kind_follow_nothing,
     .resume = two_phase_resume,
     .hurry = kind_hurry_nothing,
     .hash_state = fingerprint_hash_branches,
@@ -233,6 +234,7 @@ const struct txn_views two_phase_views = {
     .count_pairs = kind_count_no_pairs,
     .show = kind_show_nothing,
     .describe_wait = kind_describe_no_wait,
+    .show_undo = kind_show_no_undo,
     .find_ready_us = kind_find_phase_us,
 };
 

@@ -106,6 +106,7 @@ const struct txn_actions workflow_actions = {
     .check = check_action,
     .check_settlement = check_settlement,
     .settle_commit = doubt_commit,
+    .follow_review = kind_follow_nothing,
     .resume = resume,
     .hurry = kind_hurry_nothing,
     .hash_state = hash_nothing,
@@ -126,6 +127,7 @@ const struct txn_views workflow_views = {
     .count_pairs = count_pairs,
     .show = workflow_write,
     .describe_wait = kind_describe_no_wait,
+    .show_undo = kind_show_no_undo,
     .find_ready_us = kind_find_phase_us,
 };
 

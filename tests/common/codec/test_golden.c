@@ -107,6 +107,9 @@ static const struct {
     {COMMAND_PROCESS_SIGNAL,
      "{'xid':'p','name':'n','value':1,'id':'i','hasUndo':true,'by':'ann','reason':'r','ofRow':'x'}"},
     {COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'n','harmless':true}"},
+    {COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'n','state':'s'}"},
+    {COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'u','signingKey':'k','undoName':'f',"
+                            "'signals':[{'name':'s','undoName':'g','type':'T','shape':'object'}]}"},
     {COMMAND_PROCESS_CANCEL, "{'xid':'p','by':'ann','reason':'r','ofRow':'x'}"},
     {COMMAND_PROCESS_ADVANCE,
      "{'xid':'p','incarnation':'i','position':1,'committed':{'xid':'a','branch':'b','result':1},"
@@ -336,6 +339,7 @@ static const struct {
     {QUERY_TXN_STATUS, "{'xid':'x','archive':false}"},
     {QUERY_TXN_STATUS, "{'xid':'x','waitMs':5}"},
     {QUERY_PROCESS, "{'xid':'x','waitMs':5}"},
+    {QUERY_PROCESS_STORY, "{'xid':'x','after':'7','limit':5}"},
     {QUERY_TXN, "{'xid':'x'}"},
     {QUERY_TXN, "{'xid':'x','archive':false}"},
     {QUERY_TXN_TREE, "{'xid':'x'}"},

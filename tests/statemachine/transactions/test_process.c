@@ -369,6 +369,19 @@ static void a_flagged_attempt_suspends_it(void **state)
     shows("status", "ACTIVE");
 }
 
+static void equal_attempts_without_an_effect_share_an_event(void **)
+{
+    for (char xid[] = "a"; xid[0] < 'e'; xid[0]++) {
+        OK(begin_call(0, xid, ""));
+        OK(fail_call(0, xid, ""));
+    }
+    OK(sm_ask(h, QUERY_PROCESS_STORY, "{'xid':'p'}"));
+    assert_string_equal(sm_text(h, "events.0.xid"), "c");
+    assert_string_equal(sm_text(h, "events.1.xid"), "d");
+    assert_string_equal(sm_text(h, "events.1.message"), "card 4111");
+    assert_int_equal(sm_ask(h, QUERY_PROCESS_STORY, "{'xid':'p','after':'-1'}"), ASSENT_INVALID);
+}
+
 static void a_late_refusal_counts_until_the_next_attempt(void **state)
 {
     (void)state;
@@ -870,12 +883,12 @@ static void a_viewer_sees_no_data(void **state)
            "{'xid':'q','name':'n','url':'http://s'," KEY ",'input':'card 4111','context':'card 4111'}"));
     OK(run(COMMAND_PROCESS_ADVANCE, "{'xid':'q','position':0,'stop':{'message':'card 4111'}}"));
     OK(advance(1, "'end':{'failure':'card 4111'}"));
-    for (int i = 0; i < 4; i++) {
+    static const uint32_t types[] = {QUERY_PROCESS, QUERY_TXN, QUERY_PROCESS_STORY};
+    for (int i = 0; i < 5; i++) {
         codec_writer_init(&query);
         codec_writer_init(&concealed);
-        const struct assent_bytes result =
-            sm_query(h->sm, sm_encode(&query, true, i < 2 ? QUERY_PROCESS : QUERY_TXN, &h->session,
-                                      i % 2 == 0 ? "{'xid':'p'}" : "{'xid':'q'}"));
+        const struct assent_bytes result = sm_query(
+            h->sm, sm_encode(&query, true, types[i / 2], &h->session, i % 2 == 0 ? "{'xid':'p'}" : "{'xid':'q'}"));
         assert_true(bytes_contain(result, "card 4111") && conceal_result(result, &concealed));
         assert_false(bytes_contain(codec_written(&concealed), "card 4111"));
         codec_writer_close(&concealed);
@@ -1066,6 +1079,7 @@ int main(void)
         TEST(one_step_with_other_work_gets_a_new_id),
         TEST(one_step_is_cancelled_before_anything_takes_its_place),
         TEST(the_row_of_a_lost_start_gives_its_steps_the_same_ids),
+        TEST(equal_attempts_without_an_effect_share_an_event),
         TEST(an_operator_fails_the_open_call),
         TEST(an_operator_discards_a_signal_and_fences_the_runs_that_have_it),
         TEST(an_operator_finishes_it_without_any_undo),
