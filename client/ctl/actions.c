@@ -39,6 +39,13 @@ void actions_show_call(const char *prefix, const json_t *call, const char *xid)
     const bool is_of_whole = strcmp(op, "query") == 0 || strcmp(op, "callback") == 0;
     const bool is_foreign = owner[0] != '\0' && strcmp(owner, xid) != 0;
     const char *name = is_of_whole ? "" : step[0] != '\0' ? step : get_text(call, "branch");
+    const char *signal = get_text(call, "signal"), *undo = get_text(call, "undoName");
+    char label[2 * ASSENT_NAME_BYTES_MAX + 16];
+    if (signal[0] != '\0' || undo[0] != '\0') {
+        (void)snprintf(label, sizeof label, "the %s%s%s%s", signal[0] != '\0' ? "signal " : "start", signal,
+                       undo[0] != '\0' ? " by " : "", undo);
+        name = label;
+    }
     show_wrapped("%s%s%s%s%s%s%s: %s", prefix, op, is_of_whole ? "" : " of ", name, is_foreign ? " in " : "",
                  is_foreign ? owner : "",
                  json_integer_value(json_object_get(call, "dueUs")) > 0 ? ", later" : "",

@@ -475,6 +475,9 @@ const struct ctl_command commands_table[] = {
      .more = "VALUE is JSON. Signals with the same name and id count once. 'txn list kind=PROCESS' finds "
              "processes, and 'txn show' has their calls, waits and signals.",
      .example = "trip-7 approval true --reason \"approved by phone\""},
+    {"process", "story", "GET", BASE "/process/{xid}/story", "xid",
+     "list what has happened in a process, in order", .columns = "timeUs kind name step event message",
+     .more = "'txn show' puts the same events into words.", .fields = PAGE, .query = QUERY_PROCESS_STORY},
     {"process", "cancel", "POST", BASE "/process/cancel", "xid", "cancel a process, which undoes it",
      .command = COMMAND_PROCESS_CANCEL, .audited = true,
      .more = "'txn back XID --dry-run' lists the calls that would follow."},

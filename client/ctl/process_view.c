@@ -1,21 +1,19 @@
-/* Reads a process and the transactions of its calls. */
+/* Reads a process and its story. */
 #include "client/ctl/process_view.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-constexpr size_t CALLS_MAX = 50; /* each costs a request */
-
-/* GET `base` and the `xid` of `row`.  False: there is nothing to show, and `out` is closed. */
-static bool fetch_by_xid(const struct ctl *ctl, const char *base, struct piece row, struct answer *out)
+/* GET the process of `txn`, followed by `rest`.  False: there is nothing to show, and `out` is closed. */
+static bool fetch(const struct ctl *ctl, struct piece txn, const char *rest, struct answer *out)
 {
-    char path[1024];
+    char base[1024] = "/api/v1/process/", path[sizeof base + 64];
     size_t size;
-    char *xid = piece_text(piece_member(row, "xid"), &size);
-    (void)snprintf(path, sizeof path, "%s", base);
+    char *xid = piece_text(piece_member(txn, "xid"), &size);
     *out = (struct answer){.code = EXIT_USAGE, .error = "INVALID", .message = "the xid is too long"};
-    if (api_escape(path, sizeof path, xid))
+    if (api_escape(base, sizeof base, xid) &&
+        (size_t)snprintf(path, sizeof path, "%s%s", base, rest) < sizeof path)
         api_call(ctl, "GET", path, NULL, false, out);
     const bool is_found = out->code == EXIT_DONE;
     if (!is_found && strcmp(out->error, "TXN_NOT_FOUND") != 0)
@@ -26,47 +24,33 @@ static bool fetch_by_xid(const struct ctl *ctl, const char *base, struct piece r
     return is_found;
 }
 
-static bool is_call(struct piece entry)
+static void fetch_story(const struct ctl *ctl, struct piece txn, struct process_view *view)
 {
-    return piece_member(entry, "xid").size > 0;
-}
-
-static void add_call(const struct ctl *ctl, struct process_view *view, struct piece entry)
-{
-    struct process_call *call = &view->calls[view->calls_n];
-    call->entry = entry;
-    view->calls_n += fetch_by_xid(ctl, "/api/v1/transaction/", entry, &call->txn);
+    char rest[64] = "/story";
+    while (view->pages_n < PROCESS_VIEW_PAGES_MAX && fetch(ctl, txn, rest, &view->pages[view->pages_n])) {
+        const struct piece next = piece_member(view->pages[view->pages_n++].shown, "next");
+        if (!piece_is(next, '"') || next.size < 2)
+            return;
+        (void)snprintf(rest, sizeof rest, "/story?after=%.*s", (int)next.size - 2, next.at + 1);
+    }
+    if (view->pages_n == PROCESS_VIEW_PAGES_MAX)
+        show_error("only the first events are shown; 'process story' lists all");
 }
 
 void process_view_fetch(const struct ctl *ctl, struct piece txn, struct process_view *out)
 {
-    *out = (struct process_view){.calls = NULL};
-    if (piece_member(txn, "process").size == 0 || !fetch_by_xid(ctl, "/api/v1/process/", txn, &out->response))
+    *out = (struct process_view){};
+    if (piece_member(txn, "process").size == 0 || !fetch(ctl, txn, "", &out->response))
         return;
     out->shown = out->response.shown;
-    out->calls = calloc(CALLS_MAX, sizeof *out->calls);
-    if (out->calls == NULL)
-        abort();
-    const struct piece journal = piece_member(out->shown, "journal"),
-                       open = piece_member(out->shown, "current");
-    struct piece key, entry;
-    size_t left = is_call(open);
-    for (struct piece rest = piece_enter(journal); piece_next(&rest, &key, &entry);)
-        left += is_call(entry);
-    if (left > CALLS_MAX && !ctl->json)
-        show_error("only the steps of the latest %zu calls are shown", CALLS_MAX);
-    for (struct piece rest = piece_enter(journal); !ctl->json && piece_next(&rest, &key, &entry);)
-        if (is_call(entry) && left-- <= CALLS_MAX)
-            add_call(ctl, out, entry);
-    if (!ctl->json && is_call(open))
-        add_call(ctl, out, open);
+    if (!ctl->json)
+        fetch_story(ctl, txn, out);
 }
 
 void process_view_close(struct process_view *view)
 {
-    for (size_t i = 0; i < view->calls_n; i++)
-        api_close(&view->calls[i].txn);
-    free(view->calls);
+    for (size_t i = 0; i < view->pages_n; i++)
+        api_close(&view->pages[i]);
     if (view->shown.size > 0)
         api_close(&view->response);
 }

@@ -1,16 +1,15 @@
-/* What `txn show` adds for a process: its journal, its signals, and the transactions of its calls. */
+/* What `txn show` adds for a process: its journal, its signals, and its story. */
 #ifndef CTL_PROCESS_VIEW_H
 #define CTL_PROCESS_VIEW_H
 
 #include "client/ctl/ctl.h"
 
+constexpr size_t PROCESS_VIEW_PAGES_MAX = 10;
+
 struct process_view {
     struct piece shown; /* the response of GET /process/{xid}; empty: there is none */
-    struct process_call {
-        struct piece entry; /* of the journal, or the open position */
-        struct answer txn;
-    } *calls; /* the latest that could be read */
-    size_t calls_n;
+    struct answer pages[PROCESS_VIEW_PAGES_MAX]; /* of its story */
+    size_t pages_n;
     struct answer response; /* private */
 };
 

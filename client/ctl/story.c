@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "assent/limits.h"
 
@@ -30,7 +29,6 @@ static json_int_t read_number(json_t *texts, struct piece row, const char *name)
 
 struct story {
     json_t *texts;
-    json_int_t decided_us, finished_us;
     struct line {
         json_int_t time_us, rank;
         size_t position;
@@ -100,17 +98,14 @@ static const char *name_branch(struct story *s, struct piece branch)
     return step[0] != '\0' ? step : read_text(s->texts, branch, "branch");
 }
 
-/* `call` is the name of the process's call that `txn` is; else it is empty. */
-static void add_steps(struct story *s, struct piece txn, const char *call)
+static void add_steps(struct story *s, struct piece txn)
 {
     struct piece branches = piece_enter(piece_member(txn, "branches")), key, branch, event;
     while (piece_next(&branches, &key, &branch)) {
         const struct piece story = piece_member(branch, "story");
         const json_int_t finished_us = read_number(s->texts, branch, "finishedUs");
         const bool is_marker = piece_member(branch, "step").size == strlen("\"\"");
-        char name[2 * ASSENT_NAME_BYTES_MAX + 8];
-        (void)snprintf(name, sizeof name, "%s%s%s", call, call[0] != '\0' ? " > " : "",
-                       name_branch(s, branch));
+        const char *name = name_branch(s, branch);
         if (story.size == 0 && finished_us > 0 && !is_marker)
             add_line(s, finished_us, 1, name, read_text(s->texts, branch, "status"), "");
         for (struct piece events = piece_enter(story); piece_next(&events, &key, &event);)
@@ -148,60 +143,53 @@ static void add_timeline(struct story *s, struct piece txn)
     }
 }
 
-/* A process has milliseconds.  Its event follows the steps of that millisecond, but precedes the
- * decision and the end. */
-static json_int_t read_process_time(struct story *s, struct piece row, const char *name)
-{
-    const json_int_t ms = MIN(MAX(read_number(s->texts, row, name), 0), LLONG_MAX / 2000);
-    if (s->decided_us / 1000 == ms)
-        return s->decided_us;
-    return s->finished_us / 1000 == ms ? s->finished_us : ms * 1000 + 999;
-}
-
-static void add_entry(struct story *s, struct piece entry)
+static void add_process_event(struct story *s, struct piece row)
 {
     static const struct {
-        const char *kind, *outcome, *subject, *phrase;
+        const char *kind, *event, *subject, *phrase;
     } phrases[] = {
-        {"call", "result", "the call ", "has returned"},
-        {"call", "refusal", "the call ", "was refused"},
-        {"call", "failure", "the call ", "has failed"},
-        {"wait", "signal", "the wait for ", "got its signal"},
-        {"wait", "timeout", "the wait for ", "timed out"},
-        {"sleep", "timeout", "a sleep", "has ended"},
+        {"call", "RETURNED", "the call ", "has returned"},
+        {"call", "REFUSED", "the call ", "was refused"},
+        {"call", "FAILED", "the call ", "has failed"},
+        {"call", "STAYS", "the call ", "is undone only in its steps: rows that it wrote itself stay"},
+        {"wait", "SIGNALLED", "the wait for ", "got its signal"},
+        {"wait", "TIMED_OUT", "the wait for ", "timed out"},
+        {"sleep", "TIMED_OUT", "a sleep", "has ended"},
+        {"signal", "ARRIVED", "the signal ", "arrived"},
+        {"signal", "UNDONE", "the signal ", "was undone"},
+        {"start", "UNDONE", "the start", "was undone"},
     };
-    const bool is_refused = strcmp(read_text(s->texts, entry, "refused"), "true") == 0;
-    const char *kind = read_text(s->texts, entry, "kind");
-    const char *outcome = is_refused ? "refusal" : read_text(s->texts, entry, "outcome");
-    char subject[ASSENT_NAME_BYTES_MAX + 16];
+    const char *kind = read_text(s->texts, row, "kind"), *event = read_text(s->texts, row, "event");
+    const char *name = read_text(s->texts, row, "name"), *undo = read_text(s->texts, row, "undoName");
+    const json_int_t attempts = read_number(s->texts, row, "attempts");
+    char subject[2 * ASSENT_NAME_BYTES_MAX + 16], phrase[ASSENT_NAME_BYTES_MAX + 96];
+    if (strcmp(kind, "step") == 0) {
+        (void)snprintf(subject, sizeof subject, "%s > %s", name, read_text(s->texts, row, "step"));
+        add_step_event(s, row, subject, row);
+        return;
+    }
     for (size_t i = 0; i < sizeof phrases / sizeof phrases[0]; i++) {
-        if (strcmp(phrases[i].kind, kind) != 0 || strcmp(phrases[i].outcome, outcome) != 0)
+        if (strcmp(phrases[i].kind, kind) != 0 || strcmp(phrases[i].event, event) != 0)
             continue;
-        (void)snprintf(subject, sizeof subject, "%s%s", phrases[i].subject,
-                       read_text(s->texts, entry, "name"));
-        add_line(s, read_process_time(s, entry, "atMs"), -1, subject, phrases[i].phrase,
-                 read_text(s->texts, entry, "message"));
+        (void)snprintf(subject, sizeof subject, "%s%s", phrases[i].subject, name);
+        if (attempts > 1)
+            (void)snprintf(phrase, sizeof phrase, "%s %lld times", phrases[i].phrase, attempts);
+        else if (undo[0] != '\0' && strcmp(event, "UNDONE") == 0)
+            (void)snprintf(phrase, sizeof phrase, "%s by %s", phrases[i].phrase, undo);
+        else
+            (void)snprintf(phrase, sizeof phrase, "%s", phrases[i].phrase);
+        add_line(s, read_number(s->texts, row, "timeUs"), read_number(s->texts, row, "rank"), subject, phrase,
+                 read_text(s->texts, row, "message"));
     }
 }
 
 static void add_process(struct story *s, const struct process_view *process)
 {
     struct piece key, row;
-    char subject[ASSENT_NAME_BYTES_MAX + 16];
-    for (size_t i = 0; i < process->calls_n; i++)
-        add_steps(s, process->calls[i].txn.shown, read_text(s->texts, process->calls[i].entry, "name"));
-    for (struct piece rest = piece_enter(piece_member(process->shown, "journal"));
-         piece_next(&rest, &key, &row);)
-        add_entry(s, row);
-    for (struct piece rest = piece_enter(piece_member(process->shown, "signals"));
-         piece_next(&rest, &key, &row);) {
-        (void)snprintf(subject, sizeof subject, "the signal %s", read_text(s->texts, row, "name"));
-        add_line(s, read_process_time(s, row, "atMs"), -2, subject, "arrived", "");
-        if (piece_member(row, "undoneMs").size > 0)
-            add_line(s, read_process_time(s, row, "undoneMs"), -1, subject, "was undone", "");
-    }
-    if (piece_member(process->shown, "undoneMs").size > 0)
-        add_line(s, read_process_time(s, process->shown, "undoneMs"), 0, "the start", "was undone", "");
+    for (size_t i = 0; i < process->pages_n; i++)
+        for (struct piece rest = piece_enter(piece_member(process->pages[i].shown, "events"));
+             piece_next(&rest, &key, &row);)
+            add_process_event(s, row);
 }
 
 static int compare_lines(const void *first, const void *second)
@@ -217,10 +205,8 @@ static int compare_lines(const void *first, const void *second)
 void story_show(struct piece txn, const struct process_view *process)
 {
     struct story s = {.texts = json_array()};
-    s.decided_us = read_number(s.texts, txn, "decidedUs");
-    s.finished_us = read_number(s.texts, txn, "finishedUs");
     add_timeline(&s, txn);
-    add_steps(&s, txn, "");
+    add_steps(&s, txn);
     add_process(&s, process);
     if (s.n > 0) {
         qsort(s.lines, s.n, sizeof *s.lines, compare_lines);

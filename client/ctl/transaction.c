@@ -145,15 +145,54 @@ static void show_branch_texts(struct piece row, const json_t *report)
     free(branch);
 }
 
+/* The event that says why the work of a branch was not undone; else its status. */
+static struct piece find_true_status(struct piece row)
+{
+    static const char *const staying[] = {"\"STAYS\"", "\"MAY_STAY\"", "\"UNDO_SKIPPED\"",
+                                          "\"UNDO_IMPOSSIBLE\""};
+    struct piece rest = piece_enter(piece_member(row, "story")), key, event;
+    while (piece_next(&rest, &key, &event))
+        for (size_t i = 0; i < sizeof staying / sizeof staying[0]; i++)
+            if (is_written_as(piece_member(event, "event"), staying[i]))
+                return piece_member(event, "event");
+    return piece_member(row, "status");
+}
+
+static void show_branch_table(struct piece branches)
+{
+    static const char *const columns[] = {"branch",   "step",     "status", "outcome",
+                                          "attempts", "resource", NULL};
+    struct piece rest = piece_enter(branches), key, row;
+    const char *copied = branches.at;
+    char *text;
+    size_t size;
+    if (is_empty(branches))
+        return;
+    FILE *copy = open_memstream(&text, &size);
+    if (copy == NULL)
+        abort();
+    while (piece_next(&rest, &key, &row)) {
+        const struct piece stored = piece_member(row, "status"), shown = find_true_status(row);
+        if (stored.size == 0)
+            continue;
+        (void)fwrite(copied, 1, (size_t)(stored.at - copied), copy);
+        (void)fwrite(shown.at, 1, shown.size, copy);
+        copied = stored.at + stored.size;
+    }
+    (void)fwrite(copied, 1, (size_t)(branches.at + branches.size - copied), copy);
+    if (fclose(copy) != 0)
+        abort();
+    show_table("branches", piece_of(text, size), columns);
+    free(text);
+}
+
 static void show_branches(struct piece txn, const json_t *report)
 {
-    static const char *const of_branches[] = {"branch",   "step",     "status", "outcome",
-                                              "attempts", "resource", NULL};
     static const char *const of_workflow[] = {"branch", "op", "status", "recordedUs", "data", NULL};
     const struct piece branches = piece_member(txn, "branches");
     struct piece rest = piece_enter(branches), key, row;
     show_table("steps", piece_member(txn, "steps"), of_workflow);
-    show_table("branches", branches, of_branches);
+    show_branch_table(branches);
     while (piece_next(&rest, &key, &row))
         show_branch_texts(row, report);
 }
