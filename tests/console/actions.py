@@ -112,6 +112,8 @@ def sagas_behind_a_circuit_breaker_need_attention(w: World) -> None:
         w.text(".end", "30 in total")
         w.text(".tx-why", "Circuit breaker is open")
         w.save_screenshot("en-behind-breaker")
+        w.open("#/transactions?failing=true")
+        w.text(".end", "30 in total")
         w.no_complaint()
 
 

@@ -21,6 +21,7 @@ import actions  # noqa: E402
 import operations  # noqa: E402
 import pages  # noqa: E402
 import process_pages  # noqa: E402
+import process_stories  # noqa: E402
 import reports  # noqa: E402
 import stories  # noqa: E402
 from world import World, require_browser  # noqa: E402
@@ -333,7 +334,7 @@ TESTS = [
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
     transactions_in_doubt_are_announced_and_settled, the_space_time_diagram_follows_the_vector_clocks,
     a_result_and_a_stack_trace_are_shown, a_blocked_ordering_key_leads_to_its_first_message, *pages.TESTS,
-    *operations.TESTS, *reports.TESTS, *stories.TESTS, *process_pages.TESTS, *actions.TESTS,
+    *operations.TESTS, *reports.TESTS, *stories.TESTS, *process_pages.TESTS, *process_stories.TESTS, *actions.TESTS,
 ]
 
 

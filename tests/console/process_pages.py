@@ -83,14 +83,16 @@ def a_process_is_found_retried_signalled_and_cancelled(w: World) -> None:
         sign_dialog(w)
         w.click("dialog button", "Cancel the process")
         w.text("dialog .note.bad", "Nothing was changed")
-        assert w.read_texts("dialog .calls b") == ["Undo of a signal or of the start"] * 2 + ["Undo of reserveSeat"]
+        assert w.read_texts("dialog .calls b") == ["Undo of the signal paid"] * 2 + ["Undo of reserveSeat"]
         w.click("dialog button", "Cancel the process")
         await_applied(w)
         w.text(".title .badge", "Rolled back")
     w.text(".signal", "Undone")
     w.text(".story", "reserveSeat was undone")
     w.text(".story", "Signal paid was undone")
-    assert read_story(w) == ["book › reserveSeat ran", "Call book has returned", "Wait for paid got its signal",
+    assert read_story(w) == ["book › reserveSeat ran", "Call book has returned", "Signal paid arrived",
+                             "Wait for paid got its signal", "Signal paid arrived", "Signal paid was undone",
+                             "Signal paid was undone", "Call book is undone only in its steps: rows that it wrote itself stay",
                              "book › reserveSeat was undone"], read_story(w)
     w.save_screenshot("en-process-cancelled")
     w.no_complaint()
@@ -126,7 +128,7 @@ def assentctl_operates_on_processes_and_both_show_a_failure(w: World) -> None:
     assert json.loads(run_ctl(w, "--json", "txn", "show", "trip-8"))["progress"]["signals"][0]["state"] == "UNDONE"
     for chinese in use_each_language(w, f"#/transaction/trip-8?namespace={NAMESPACE}", "process-failed"):
         w.text(".note .cause", f"{'流程失败：' if chinese else 'The process has failed: '}the payment was reversed")
-        w.text(".story", "流程的启动已撤销" if chinese else "The start was undone")
+        w.text(".story", "流程的启动 已撤销" if chinese else "The start was undone")
     w.no_complaint()
 
 

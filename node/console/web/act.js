@@ -107,7 +107,12 @@ function drawPreview(tx, preview) {
     return [
         drawCalls(tx, preview),
         drawWarning(tx, preview),
-        preview.action === "force" && mayUndo && h("p", null, t("act.force.instead")),
+        preview.action === "force" &&
+            mayUndo &&
+            h("p", null, t("act.force.instead", { act: t(nameAction({ ...tx, ...preview }, "back")) })),
+        ["back", "rollback"].includes(preview.action) &&
+            tx.localCalls?.length > 0 &&
+            h("div", { class: "note warn stays" }, t("process.stays", { names: tx.localCalls.join(", ") })),
         preview.checksEvidence && h("p", { class: "soft small" }, t("act.evidence")),
     ];
 }
@@ -184,7 +189,12 @@ async function confirmAction(tx, action, call, done, unasked) {
     /** @param {any} preview */
     const getName = (preview) => (call && isOfWhole(call) ? "act.skip.query" : nameAction({ ...tx, ...preview }, action, unasked));
     /** @param {any} preview */
-    const draw = (preview) => [h("p", null, t(`${getName(preview)}.what`)), drawPreview(tx, preview)];
+    const draw = (preview) => [
+        h("p", null, t(`${getName(preview)}.what`)),
+        ["cancel", "compensate"].includes(call?.op) &&
+            h("div", { class: "note warn skips" }, t("act.skip.undo", { call: nameCall(tx, call) })),
+        drawPreview(tx, preview),
+    ];
     const shown = new Previewed(tx, { action, branch: call?.branch, override: unasked }, draw, done);
     if (!(await shown.open())) return;
     const name = getName(shown.preview),

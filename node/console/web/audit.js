@@ -19,6 +19,7 @@ const row = (a) => [
         { class: "wrap" },
         a.xid ? h("a", { href: linkTo(a.xid) }, a.xid) : a.subject,
         a.branch && ` · ${a.branch}`,
+        a.xid && a.subject && ["signal", "fail-call", "discard-signal"].includes(a.act) && ` · ${a.subject}`,
     ),
     a.after && h("span", { class: "row" }, badge(a.before), "→", badge(a.after)),
     a.reason && h("span", { class: "wrap" }, a.reason),

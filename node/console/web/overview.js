@@ -19,6 +19,7 @@ import {
     badge,
     card,
     drawCutNote,
+    drawStatusBadge,
     empty,
     every,
     figure,
@@ -52,12 +53,12 @@ const line = (tx) =>
         null,
         h(
             "a",
-            { href: linkTo(tx.xid), class: "need" },
+            { href: linkTo(tx.processXid || tx.xid), class: "need" },
             h(
                 "span",
                 { class: "row" },
-                badge(tx.outcome || tx.status),
-                h("b", { class: "cut grow" }, middle(tx.businessKey || tx.xid)),
+                tx.outcome ? badge(tx.outcome) : drawStatusBadge(tx),
+                h("b", { class: "cut grow" }, middle(tx.businessKey || tx.processXid || tx.xid)),
                 h("span", { class: "soft small" }, since(tx.createdUs)),
             ),
             h("span", { class: "small soft cut" }, describeTrouble(tx)),

@@ -69,6 +69,17 @@ export function badge(status, name = `status.${status}`) {
     );
 }
 
+/**
+ * An active process waits for no decision of the application: it runs, or it has stalled.
+ * @param {any} tx
+ */
+export const drawStatusBadge = (tx) =>
+    !tx.process || tx.status !== "ACTIVE"
+        ? badge(tx.status)
+        : tx.failures > 0
+          ? badge("FAILING", "process.stalled")
+          : badge("ACTIVE", "process.active");
+
 /** @param {number} us */
 export const time = (us) => (us > 0 ? h("time", { title: fully(us), class: "nowrap" }, when(us)) : "–");
 /** @param {number} us */

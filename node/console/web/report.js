@@ -47,6 +47,10 @@ export const findPending = (tx, branch) => tx.report?.pending.find((/** @type {a
 /** @param {any} call */
 export const isOfWhole = (call) => call.op === "query" || call.op === "callback";
 
+/** @param {any} call the undo of a process's signal or start */
+const nameUndo = ({ signal, undoName }) =>
+    (signal ? t("process.undo.signal", { name: signal }) : t("process.undo.start")) + (undoName ? ` (${undoName})` : "");
+
 /**
  * As "Compensate pay", or "Query of the caller's database".
  * @param {any} tx
@@ -55,7 +59,7 @@ export const isOfWhole = (call) => call.op === "query" || call.op === "callback"
 export function nameCall(tx, call) {
     if (isOfWhole(call)) return t(call.op === "query" && tx.mode !== "MESSAGE" ? "op.query.caller" : `op.${call.op}`);
     const isOwn = call.xid === undefined || call.xid === tx.xid;
-    if (isOwn && tx.process) return t("op.compensate.process");
+    if (isOwn && tx.process) return nameUndo(call);
     const name = call.step || (isOwn ? nameBranch(tx, call.branch) : call.branch);
     return t("op.of", { op: t(`op.${call.op}`), name });
 }

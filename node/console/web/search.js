@@ -12,7 +12,7 @@ const ATTENTION = [
     { outcome: "HEURISTIC,IN_DOUBT,UNVERIFIED", archive: "false" },
 ];
 
-/** These need attention too if a circuit breaker holds their call back, although that has not failed itself. */
+/** These need attention, or count as failing, if a circuit breaker holds their call back. */
 const DUE = { waitingFor: "CALL", overdueMs: "1", limit: 200 };
 
 /** `failing` alone stands for what the summaries count under that name, which leaves out the suspended. */
@@ -85,7 +85,10 @@ export class Search {
                     next: "",
                 })),
             );
-        if (!attention) return combine(await list(() => true), [{}]);
+        if (!attention) {
+            const held = values.failing && (await mayHaveOpenBreaker()) ? [{ ...DUE, failing: "" }] : [];
+            return combine(await list(() => true), [{}, ...held]);
+        }
         const names = await list((s) => needsAttention(s) || s.callsPending > 0);
         return combine(names, (await mayHaveOpenBreaker()) ? [...ATTENTION, DUE] : ATTENTION);
     }

@@ -5,7 +5,7 @@ import { badge, card, drawCutNote, nameBranch } from "./parts.js";
 import { cutHeadline, nameCall, translateText } from "./report.js";
 import { formatIso, fully, precisely, t, usesUtc } from "./text.js";
 
-const LINES_MAX = 1000;
+export const LINES_MAX = 1000;
 const CALLS_MAX = 50;
 
 /** The `failure` of their step says why. */
@@ -33,7 +33,7 @@ export function drawBranchBadge(b) {
  * @param {any} tx
  * @returns {Line[]}
  */
-export const listStepLines = (tx) =>
+const listStepLines = (tx) =>
     (tx.branches ?? []).flatMap((/** @type {any} */ b) => {
         const name = h("b", null, nameBranch(tx, b.branch));
         if (b.story === undefined)
@@ -58,7 +58,7 @@ const listOwnLines = (tx) =>
             t(`event.${a.event}`),
             a.branch && ` ${nameBranch(tx, a.branch)}`,
             a.event === "settle" && ` (${t(`act.${a.subject}`)})`,
-            a.event === "correct" && a.subject && ` (${a.subject})`,
+            ["correct", "signal", "fail-call", "discard-signal"].includes(a.event) && a.subject && ` (${a.subject})`,
             a.after && [" ", badge(a.after)],
             a.by && h("span", { class: "soft" }, ` · ${a.by}`),
         ],

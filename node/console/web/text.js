@@ -79,6 +79,7 @@ const clock = new Intl.DateTimeFormat(locale, {
     timeZone,
 });
 const day = new Intl.DateTimeFormat(locale, { day: "numeric", month: "short", timeZone });
+const dayAndYear = new Intl.DateTimeFormat(locale, { day: "numeric", month: "short", year: "numeric", timeZone });
 const full = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "long", timeZone });
 
 /** @param {any} n a number, or one that is too large for that: as text, or as parse() keeps it */
@@ -104,14 +105,14 @@ export function span(ms) {
 }
 
 /**
- * Today the time, else the day too.
+ * Today the time, else the day too, and the year if it is another.
  * @param {number} us
  */
 export function when(us) {
     const date = new Date(us / 1000);
     const time = clock.format(date) + (usesUtc ? " UTC" : "");
-    const isToday = formatIso(us / 1000).slice(0, 10) === formatIso(Date.now()).slice(0, 10);
-    return isToday ? time : `${day.format(date)} ${time}`;
+    const shares = (/** @type {number} */ n) => formatIso(us / 1000).slice(0, n) === formatIso(Date.now()).slice(0, n);
+    return shares(10) ? time : `${(shares(4) ? day : dayAndYear).format(date)} ${time}`;
 }
 
 /**

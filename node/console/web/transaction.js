@@ -10,6 +10,7 @@ import {
     badge,
     card,
     copier,
+    drawStatusBadge,
     drawUrl,
     drawValue,
     empty,
@@ -32,7 +33,15 @@ import {
 } from "./parts.js";
 import { drawBlockedMessages, readQueue } from "./ordering.js";
 import { evidence, explanation } from "./outcome.js";
-import { drawJournal, drawProcess, drawProcessStatus, drawSignalButton, listProcessLines, readProcess } from "./process.js";
+import {
+    drawJournal,
+    drawProcess,
+    drawProcessButtons,
+    drawProcessStatus,
+    listLocalCalls,
+    listProcessLines,
+    readProcess,
+} from "./process.js";
 import { describeCause, drawCause, findPending, isEnded, isOfWhole, nameCall, readReport } from "./report.js";
 import { drawBranchBadge, drawRecentCalls, drawStory } from "./story.js";
 import { gantt } from "./timeline.js";
@@ -79,7 +88,7 @@ function drawStatus(tx, explained) {
     if (failure) return failure;
     if ((explained && !cause) || tx.report?.decidedBy) return false;
     if (tx.steps && (tx.status === "ACTIVE" || tx.status === "COMMITTED"))
-        return h("p", { class: "lead" }, t(`why.workflow.${tx.status}`));
+        return h("p", { class: "lead" }, t(`why.${tx.process ? "process" : "workflow"}.${tx.status}`));
     if (tx.status === "ACTIVE") return h("p", { class: "lead" }, t("why.ACTIVE"));
     if (tx.status !== "COMMITTED" && cause)
         return h("div", { class: "note" }, h("b", null, t(`why.${tx.status}`)), cause);
@@ -318,9 +327,10 @@ export function transaction(_, xid) {
                 ? null
                 : await get(`/transaction/${encodeURIComponent(xid)}/freezes`, { limit: 20 });
             queue = await readQueue(fresh);
-            process = fresh.process ? await readProcess(fresh, process) : null;
             fresh.report = await readOwnReport(fresh);
             fresh.waits = [...(await readWaits([{ ...fresh, namespace: session.namespace }])).values()].flat();
+            process = fresh.process ? await readProcess(fresh) : null; /* not older than the report's `state` */
+            fresh.localCalls = process ? listLocalCalls(process) : [];
             if (closed) return;
             markers = removeMarkers(fresh);
             tx = fresh;
@@ -352,7 +362,7 @@ export function transaction(_, xid) {
     function draw() {
         const calls = events.filter((e) => !markers.has(e.branch));
         const progress = process && drawProcessStatus(tx, process, load);
-        const waiting = !(progress && process.current) && drawWaits(tx, tx.waits);
+        const waiting = !(progress && (process.current || process.failingCall)) && drawWaits(tx, tx.waits);
         fill(node, [
             h(
                 "div",
@@ -361,11 +371,11 @@ export function transaction(_, xid) {
                     "div",
                     { class: "title" },
                     h("h1", { class: "wrap" }, tx.businessKey || tx.xid),
-                    badge(tx.status),
+                    drawStatusBadge(tx),
                     tx.outcome && badge(tx.outcome),
                     tx.archived && drawArchivedMark(),
                     h("span", { class: "grow" }),
-                    h("div", { class: "row acts" }, process && drawSignalButton(tx, process, load), drawButtons(tx, load)),
+                    h("div", { class: "row acts" }, process && drawProcessButtons(tx, process, load), drawButtons(tx, load)),
                 ),
                 h(
                     "div",
@@ -386,7 +396,7 @@ export function transaction(_, xid) {
                 h(
                     "div",
                     { class: "stack" },
-                    drawStory(tx, process ? listProcessLines(tx, process) : listWorkflowLines(tx)),
+                    drawStory(tx, process ? listProcessLines(process) : listWorkflowLines(tx)),
                     process
                         ? drawJournal(process)
                         : [
@@ -399,7 +409,7 @@ export function transaction(_, xid) {
                     "div",
                     { class: "stack" },
                     tree?.nodes.length > 1 && family(tree, xid),
-                    process ? drawProcess(tx, process) : tx.steps && !tx.detailsOmitted && drawWorkflow(tx),
+                    process ? drawProcess(tx, process) : tx.steps && !tx.process && !tx.detailsOmitted && drawWorkflow(tx),
                     drawBlockedMessages(tx, queue),
                     locks?.freezes.length > 0 && drawOwnLocks(locks),
                     card(

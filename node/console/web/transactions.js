@@ -12,6 +12,7 @@ import { OUTCOMES, drawLegend } from "./outcome.js";
 import {
     badge,
     choice,
+    drawStatusBadge,
     empty,
     every,
     findKind,
@@ -145,14 +146,28 @@ const drawCounts = (counts, { status: chosen, mode, scope }) =>
         );
     });
 
+/**
+ * These rows without the calls whose process is among them.  Each process gets those as its `calls`.
+ * @param {any[]} rows
+ */
+function foldCalls(rows) {
+    const processes = new Map(rows.filter((tx) => tx.process).map((tx) => [identify(tx), tx]));
+    return rows.filter((tx) => {
+        const process = tx.call && processes.get(identify({ ...tx, xid: tx.processXid }));
+        if (process) (process.calls ??= []).push(tx);
+        return !process;
+    });
+}
+
 /** @param {any} tx @param {boolean} everywhere the list spans namespaces @param {any[]} waits */
 function row(tx, everywhere, waits) {
     const ended = tx.finishedUs > 0;
-    const trouble = explainTrouble(tx);
+    const failingCall = !ended && tx.calls?.find((/** @type {any} */ call) => call.failures > 0 && call.finishedUs === 0);
+    const trouble = explainTrouble(failingCall || tx);
     return h(
         "a",
         { href: linkTo(tx.xid, tx.namespace), class: "tx" },
-        h("span", { class: "tx-state" }, badge(tx.outcome || tx.status)),
+        h("span", { class: "tx-state" }, tx.outcome ? badge(tx.outcome) : drawStatusBadge(tx)),
         h(
             "span",
             { class: "tx-name" },
@@ -165,6 +180,7 @@ function row(tx, everywhere, waits) {
                     tx.archived && t("archive.mark"),
                     nameMode(tx),
                     tx.businessType,
+                    tx.calls && t("process.calls", { n: number(tx.calls.length) }),
                     tx.businessKey && tx.xid,
                 ]
                     .filter(Boolean)
@@ -175,7 +191,7 @@ function row(tx, everywhere, waits) {
         h(
             "span",
             { class: `tx-why small ${tx.status === "ROLLED_BACK" ? "soft" : ""}`, title: trouble || false },
-            !ended && tx.status !== "SUSPENDED" && drawWaitLine(waits),
+            !ended && tx.status !== "SUSPENDED" && !failingCall && drawWaitLine(waits),
             trouble,
         ),
         h(
@@ -216,8 +232,8 @@ async function updateRows(rows) {
  */
 async function* readExported(filter, shown, isComplete) {
     /** @param {any} row */
-    const format = ({ namespace, ...tx }) => ({ ...tx, mode: findKind(tx), ...(filter.scope && { namespace }) });
-    const rows = [...shown],
+    const format = ({ namespace, calls: _, ...tx }) => ({ ...tx, mode: findKind(tx), ...(filter.scope && { namespace }) });
+    const rows = shown.flatMap((tx) => [tx, ...(tx.calls ?? [])]),
         keys = new Set(rows.map(identify));
     await updateRows(rows);
     yield rows.map(format);
@@ -336,6 +352,7 @@ export function transactions(first) {
                     known.set(identify(tx), tx);
                     list.items.push(tx);
                 }
+            list.items = foldCalls(list.items);
             fill(foot, [
                 !complete
                     ? loading()
@@ -388,7 +405,7 @@ export function transactions(first) {
         refresh();
     });
     function take() {
-        list.items.unshift(...waiting);
+        list.items = foldCalls([...waiting, ...list.items]);
         waiting = [];
         if (list.items.length > 0 && complete)
             fill(foot, [h("p", { class: "soft small end" }, t("tx.end", { n: number(list.items.length) }))]);
