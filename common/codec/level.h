@@ -148,6 +148,7 @@ enum {
     LEVEL_SETTLED_PROCESSES = 31,    /* a process in doubt can be committed; one that continues is flagged */
     LEVEL_MARKED_CANCELS = 31,       /* the reason of a cancellation is marked as the application's */
     LEVEL_PROCESS_STORIES = 31,      /* a process keeps its failed attempts, and names for operators */
+    LEVEL_NO_PREPARED_OUTBOX = 31,   /* no new prepared message may name its sender's database */
     LEVEL_NEWEST = 31
 };
 /* clang-format on */

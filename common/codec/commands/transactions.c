@@ -209,13 +209,13 @@ static const struct field saga_submit_fields[] = {
         [TRACESTATE_AT(MESSAGE_OPTIONS)] = TRACESTATE, [MESSAGE_ORDERING_KEY] = NAME("orderingKey", 0)
 static const struct field message_prepare_fields[] = {
     MESSAGE_FIELDS(FIELD_WANTED),
-    /* Only the logs of release 0.7 and earlier have the internal ones. */
-    [MESSAGE_RESOURCE] = DATABASE(FIELD_INTERNAL),
-    [MESSAGE_DATABASE_IDENTITY] = NAME("databaseIdentity", FIELD_INTERNAL),
-    [MESSAGE_DATABASE_LOCATION] = NAME("databaseLocation", FIELD_INTERNAL),
+    /* The database and the parent only repeat a stored message: see LEVEL_NO_PREPARED_OUTBOX. */
+    [MESSAGE_RESOURCE] = DATABASE(0),
+    [MESSAGE_DATABASE_IDENTITY] = NAME("databaseIdentity", 0),
+    [MESSAGE_DATABASE_LOCATION] = NAME("databaseLocation", 0),
     [MESSAGE_APPLICATION] = APPLICATION,
-    [MESSAGE_WAIT_FOR] = XID("waitFor", FIELD_INTERNAL),
-    [MESSAGE_WAIT_FOR_BRANCH] = NAME("waitForBranch", FIELD_INTERNAL),
+    [MESSAGE_WAIT_FOR] = XID("waitFor", 0),
+    [MESSAGE_WAIT_FOR_BRANCH] = NAME("waitForBranch", 0),
     [MESSAGE_PREPARE_SIGNING_KEY] = SENDER_KEY,
     END,
 };

@@ -95,7 +95,7 @@ SHAPE(delegated, "TransactionDelegated", STANDING, MAYBE(BOOL, "hasConfirms"));
 SHAPE(standing, "TransactionStatus", STANDING, MAYBE(UINT, "globalStatus"), ARCHIVED);
 /* With waitMs the status answers, which does not know who created it. */
 SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, "preparedIds"),
-      MAYBE(UINT, "globalStatus"));
+      MAYBE(TEXT, "guardKey"), MAYBE(UINT, "globalStatus"));
 SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
 SHAPE(step_registered, "StepRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),

@@ -351,6 +351,8 @@ static int message_create(struct apply *a, struct assent_bytes xid, struct txn *
     int rv = plan_parse(a, &plan);
     if (rv == ASSENT_OK && t->message.outbox)
         rv = outbox_check_database(a);
+    if (rv == ASSENT_OK && t->message.outbox && a->level >= LEVEL_NO_PREPARED_OUTBOX)
+        rv = refuse(a, ASSENT_INVALID, "resource: insert a row into the outbox table instead");
     if (rv == ASSENT_OK) {
         message_write(a, xid, t, &plan, prepare);
         if (!prepare)

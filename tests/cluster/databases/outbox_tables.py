@@ -421,8 +421,6 @@ def check_small_packets(w: World) -> None:
 
 def check_prepared_messages(w: World) -> None:
     assert "NO_ROUTE" in w.cluster.send("POST", "/api/v1/resource/shop/outbox", {})[1]
-    fields = {"steps": [{"actionUrl": w.receiver.url}], "resource": "shop", "databaseIdentity": "shop"}
-    assert "there is no field 'resource'" in w.cluster.send("POST", "/api/v1/transaction/message/prepare", fields)[1]
 
 
 def check_quota(w: World) -> None:

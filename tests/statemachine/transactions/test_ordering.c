@@ -296,6 +296,18 @@ static void only_the_database_or_an_operator_decides(void **state)
     assert_no_keys(h);
 }
 
+static void only_a_stored_message_may_name_its_database(void **state)
+{
+    struct sm_harness *h = *state;
+    register_database(h);
+    assert_int_equal(bind_database(h, "id", "here"), ASSENT_OK);
+    OK(COMMAND_MESSAGE_PREPARE, "{'xid':'stored'," OUTBOX "}");
+    OK(COMMAND_FEATURE_LEVEL, "{'level':%d}", LEVEL_NO_PREPARED_OUTBOX);
+    OK(COMMAND_MESSAGE_PREPARE, "{'xid':'stored'," OUTBOX "}");
+    assert_int_equal(run(h, COMMAND_MESSAGE_PREPARE, "{'xid':'new'," OUTBOX "}"), ASSENT_INVALID);
+    assert_non_null(strstr(sm_detail(h), "outbox table"));
+}
+
 static int set_up(void **state)
 {
     return sm_harness_setup(state) != 0 ? -1 : sm_run(*state, COMMAND_FEATURE_LEVEL, "{'level':13}");
@@ -312,6 +324,7 @@ int main(void)
         T(random_operations_agree_with_a_list),
         T(a_sender_in_another_database_is_refused),
         T(only_the_database_or_an_operator_decides),
+        T(only_a_stored_message_may_name_its_database),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
