@@ -63,7 +63,7 @@ def a_process_is_found_retried_signalled_and_cancelled(w: World) -> None:
         w.open(f"#/transactions?namespace={NAMESPACE}")
         w.select("mode", "PROCESS")
         expect_rows(w, "trip-7")
-        w.click(".tx", "Process · trip")
+        w.click(".tx", "Process")
         w.text(".note.process", "position 0: expected the call book")
         w.save_screenshot("en-process-stopped")
         trips.post("/transaction/trip-7/pause", **WHY)  # so that no run comes by itself

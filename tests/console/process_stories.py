@@ -181,6 +181,7 @@ def failing_undos_are_shown_and_named(w: World) -> None:
         apply_dialog(w)
         w.text(".title .badge", "Rolled back")
         w.text(".story", "charge was not undone")
+        w.text(".story", "Skip undo")
         assert "UNDO_SKIPPED" in w.cluster.ctl("txn", "show", "attempt-1", check=True).stdout
 
 

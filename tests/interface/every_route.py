@@ -117,6 +117,7 @@ def transactions(c, url):
     c.postProcessFinish(xid="p2", position=1, **why)
     c.postProcessCancel(xid="p1", reason="changed plans")
     c.getProcessXid(xid="p1")
+    c.getProcessXidStory(xid="p1")
     c.postTransactionXidAct(xid="p1", act="force", **why)
     c.postTransactionSaga(xid="s2", steps=[{"actionUrl": url.replace("/call", "/later"), "acknowledgeMs": 60000}])
     until(lambda: c.getTransactionXid(xid="s2").data["branches"][0]["status"] == "ACCEPTED", "the step was accepted")

@@ -1054,6 +1054,7 @@ export const en = {
     "process.stuck.code":
         "The process has stopped: its code has thrown, or does not fit what is recorded. It is tried again",
     "process.stuck.service": "Its service has not run the process, which is tried again",
+    "process.undo": "undo",
     "process.undo.signal": "Undo of the signal {name}",
     "process.undo.start": "Undo of the start",
     "process.needs": "This signal needs JSON of the type {type}.",

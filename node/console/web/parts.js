@@ -92,7 +92,7 @@ export const since = (us) =>
  * @param {string} branch
  */
 export const nameBranch = (tx, branch) =>
-    tx.branches?.find((/** @type {any} */ b) => b.branch === branch)?.step || branch;
+    tx.process ? t("process.undo") : tx.branches?.find((/** @type {any} */ b) => b.branch === branch)?.step || branch;
 
 /**
  * As the filter `kind` has it: a transaction of declared saga steps is stored as TCC, and a process as WORKFLOW.

@@ -179,8 +179,8 @@ function row(tx, everywhere, waits) {
                     everywhere && nameNamespace(tx.namespace),
                     tx.archived && t("archive.mark"),
                     nameMode(tx),
-                    tx.businessType,
                     tx.calls && t("process.calls", { n: number(tx.calls.length) }),
+                    tx.businessType,
                     tx.businessKey && tx.xid,
                 ]
                     .filter(Boolean)

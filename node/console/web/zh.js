@@ -1023,6 +1023,7 @@ export const zh = {
     "process.stuck.call": "流程的一次调用失败，将会重试",
     "process.stuck.code": "流程已停滞：其代码抛出了异常，或与已记录的内容不符。将会重试",
     "process.stuck.service": "所属服务未能运行该流程，将会重试",
+    "process.undo": "撤销操作",
     "process.undo.signal": "撤销信号 {name}",
     "process.undo.start": "撤销流程的启动",
     "process.needs": "此信号需要以下类型的 JSON：{type}。",
