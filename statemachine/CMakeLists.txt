@@ -139,8 +139,10 @@ add_library(assent_statemachine STATIC
     transactions/process/advance.c
     transactions/process/attempts.c
     transactions/process/calls.c
+    transactions/process/commit.c
     transactions/process/dates.c
     transactions/process/exits.c
+    transactions/process/handover.c
     transactions/process/kind.c
     transactions/process/move.c
     transactions/process/past.c

@@ -144,6 +144,7 @@ enum {
     LEVEL_PATIENT_QUERIES = 31,      /* a caller's query counts at any age, and its URL can be corrected */
     LEVEL_NO_DELAY_PLUGIN = 31,      /* a message to RabbitMQ cannot have a delay in x-delay */
     LEVEL_FORWARD_PROCESSES = 31,    /* a process goes back only for a decision; calls of one step */
+    LEVEL_PROCESS_COMMITS = 31,      /* a process can take over steps, commit, restart and await any signal */
     LEVEL_STOPPED_CALLS = 31,        /* a process that is stopped stops its calls */
     LEVEL_SETTLED_PROCESSES = 31,    /* a process in doubt can be committed; one that continues is flagged */
     LEVEL_MARKED_CANCELS = 31,       /* the reason of a cancellation is marked as the application's */

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "common/codec/commands/process.h"
 #include "statemachine/admin/quota_check.h"
 #include "statemachine/clocks/scope.h"
 #include "statemachine/shared/apply_admin.h"
@@ -136,8 +137,11 @@ static enum demand classify_type(uint32_t type)
     }
 }
 
+/* The transaction whose steps a start takes over stays open until then, like a parent. */
 static bool has_parent(const struct command *c)
 {
+    if (c->type == COMMAND_PROCESS_START)
+        return arg_present(c, PROCESS_START_TAKES);
     const uint32_t field = c->type == COMMAND_TXN_BEGIN     ? TXN_BEGIN_OPTIONS + OPTION_PARENT
                            : c->type == COMMAND_SAGA_SUBMIT ? SAGA_SUBMIT_OPTIONS + OPTION_PARENT
                                                             : BUSINESS_EXECUTE_PARENT;

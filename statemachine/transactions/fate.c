@@ -116,7 +116,7 @@ const char *sm_fate_name(enum sm_fate fate)
 struct sm_horizon sm_find_horizon(struct sm *sm)
 {
     struct store_txn *read = sm_read(sm);
-    const int64_t oldest_us = txn_find_oldest_us(read, UINT32_MAX), kept_us = retention_us(read);
+    const int64_t oldest_us = txn_find_oldest_need_us(read), kept_us = retention_us(read);
     const int64_t now_us = sm_time_us(sm), age_us = oldest_us != 0 ? now_us - oldest_us : 0;
     const int64_t elapsed_us = age_us > kept_us ? age_us : kept_us;
     struct apply query;

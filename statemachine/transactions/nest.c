@@ -110,7 +110,7 @@ bool nest_kept(struct store_txn *store, const struct txn *t)
         if (!txn_load(store, key_bytes(&at), &up))
             return false;
         if (!txn_ended(up.status))
-            return true;
+            return !up.renews;
         key_init(&at);
         key_tail(&at, up.parent);
     }

@@ -91,7 +91,7 @@ void on_demand_begin(struct apply *a, struct assent_bytes xid, const struct txn 
 
 /* Only a transaction that has begun is concluded, so the caller's clock gets a margin.  A rollback also follows
  * a step that has never arrived. */
-static bool may_be_lost(const struct apply *a, struct assent_bytes xid, enum txn_status decision)
+bool on_demand_may_be_lost(const struct apply *a, struct assent_bytes xid, enum txn_status decision)
 {
     const int64_t drawn_us = read_drawn_us(xid), restored_us = restores_estimate_latest_wall_us(a);
     if (a->level < LEVEL_CHECKED_COMMITS || restores_find_latest_us(a->txn) == 0)
@@ -101,7 +101,7 @@ static bool may_be_lost(const struct apply *a, struct assent_bytes xid, enum txn
 
 int on_demand_record_loss(struct apply *a, struct assent_bytes xid, enum txn_status decision)
 {
-    if (!may_be_lost(a, xid, decision))
+    if (!on_demand_may_be_lost(a, xid, decision))
         return txn_not_found(a, xid);
     struct txn t = {.status = TXN_ACTIVE,
                     .mode = TXN_MODE_TCC,

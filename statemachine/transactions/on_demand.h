@@ -23,6 +23,8 @@ int on_demand_check(struct apply *a, struct assent_bytes xid);
 /* Begin it after that check.  A prepared id tells incarnations apart by the command that has chosen them, so
  * it gets none if the command gives one to `child`, which may be NULL. */
 void on_demand_begin(struct apply *a, struct assent_bytes xid, const struct txn *child);
+/* May a restore have lost this transaction, which does not exist and whose caller reports that end? */
+bool on_demand_may_be_lost(const struct apply *a, struct assent_bytes xid, enum txn_status decision);
 /* Respond to a caller that reports the end, COMMITTING or ROLLING_BACK, of a transaction that does not exist.
  * If a restore may have lost it, an UNVERIFIED record without steps takes its place. */
 int on_demand_record_loss(struct apply *a, struct assent_bytes xid, enum txn_status decision);

@@ -145,7 +145,7 @@ struct txn_workflow {
 /* process/process.h */
 struct txn_process {
     bool is_process;
-    bool is_call;     /* its parent is a process */
+    bool is_call;     /* its parent is a process, or the start of one is to take it */
     bool has_voted;   /* of a call: its caller's row has committed */
     bool is_pinned;   /* of a call: it has voted with locks or nested transactions, which cannot move */
     bool is_one_step; /* of a call: the row of its first step decides, and there is no query */
@@ -187,6 +187,7 @@ struct txn {
     bool execute;             /* the coordinator calls its tries */
     bool was_resting;         /* private: txn_is_resting() of the stored head */
     bool default_owner;       /* `owner` is the application that sent the begin, which named none */
+    bool renews;              /* it has begun again, so only its decision holds back pruning */
     bool leaves_writes;       /* a try has written a table without transactions, which no rollback undoes */
     bool asked;               /* to roll back, by the application: nothing went wrong */
     uint32_t call_timeout_ms; /* 0: the executor's default */

@@ -36,7 +36,7 @@ enum { TXN_WANTS_ROLLBACK = 8, TXN_IS_CONCLUDED = 16 };    /* likewise */
 enum { TXN_LEAVES_WRITES = 64, TXN_HAS_SENDER_KEY = 128 }; /* likewise */
 /* In a byte after that one, likewise. */
 enum { TXN_IS_PROCESS = 1, TXN_IS_CALL = 2, TXN_HAS_VOTED = 4, TXN_IS_PINNED = 8 };
-enum { TXN_IS_ONE_STEP = 16, TXN_HAS_PASSED_CANCEL = 32 }; /* likewise */
+enum { TXN_IS_ONE_STEP = 16, TXN_HAS_PASSED_CANCEL = 32, TXN_RENEWS = 64 }; /* likewise */
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -111,7 +111,7 @@ bool txn_has_whole_call(const struct txn *t)
 void txn_check_flags(const struct txn *t)
 {
     const struct assent_bytes key = t->message.ordering_key;
-    row_require(!t->process.is_process || t->mode == TXN_MODE_WORKFLOW);
+    row_require(t->process.is_process ? t->mode == TXN_MODE_WORKFLOW : !t->renews);
     row_require(t->process.is_call ? t->mode == TXN_MODE_TCC : !t->process.has_voted);
     row_require(t->process.is_call || !(t->process.is_one_step || t->process.has_passed_cancel));
     row_require(key.size == 0 || (t->mode == TXN_MODE_MESSAGE && key.size <= ASSENT_NAME_BYTES_MAX &&
@@ -349,7 +349,7 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
         (uint8_t)((t->process.is_process ? TXN_IS_PROCESS : 0) | (t->process.is_call ? TXN_IS_CALL : 0) |
                   (t->process.has_voted ? TXN_HAS_VOTED : 0) | (t->process.is_pinned ? TXN_IS_PINNED : 0) |
                   (t->process.is_one_step ? TXN_IS_ONE_STEP : 0) |
-                  (t->process.has_passed_cancel ? TXN_HAS_PASSED_CANCEL : 0));
+                  (t->process.has_passed_cancel ? TXN_HAS_PASSED_CANCEL : 0) | (t->renews ? TXN_RENEWS : 0));
     const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || last != 0 || process != 0;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
@@ -457,6 +457,7 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         t->process.is_pinned = (flags & TXN_IS_PINNED) != 0;
         t->process.is_one_step = (flags & TXN_IS_ONE_STEP) != 0;
         t->process.has_passed_cancel = (flags & TXN_HAS_PASSED_CANCEL) != 0;
+        t->renews = (flags & TXN_RENEWS) != 0;
         t->was_resting = txn_is_resting(t);
     }
     row_require(r.size == 0);

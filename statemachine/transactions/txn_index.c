@@ -164,12 +164,27 @@ static int64_t oldest_us(struct store_txn *store, struct assent_bytes ns, enum t
     return there ? place.created_us : 0;
 }
 
-int64_t txn_oldest_unfinished_us(struct store_txn *store)
+/* It passes over the rows of those that renew, without reading their heads. */
+static int64_t find_need_us(struct store_txn *store, struct assent_bytes ns, enum txn_status status)
 {
-    return txn_find_oldest_us(store, txn_unfinished());
+    struct store_key prefix;
+    struct store_cursor c;
+    struct assent_bytes key, value;
+    int64_t oldest = 0;
+    status_key(&prefix, ns, status);
+    store_cursor_open_prefix(&c, store, STORE_TXN_INDEX, key_bytes(&prefix));
+    for (bool there = store_cursor_seek(&c, key_bytes(&prefix), &key, &value); there;) {
+        const bool renews = value.size > 0;
+        (void)row_take(&key, prefix.size);
+        const int64_t us = (int64_t)row_take_u64(renews ? &value : &key);
+        oldest = oldest == 0 || (us != 0 && us < oldest) ? us : oldest;
+        there = renews && store_cursor_next(&c, &key, &value);
+    }
+    store_cursor_close(&c);
+    return oldest;
 }
 
-int64_t txn_find_oldest_us(struct store_txn *store, uint32_t statuses)
+static int64_t find_oldest_us(struct store_txn *store, uint32_t statuses, typeof(oldest_us) *find)
 {
     struct store_key from;
     struct store_cursor c;
@@ -184,11 +199,21 @@ int64_t txn_find_oldest_us(struct store_txn *store, uint32_t statuses)
         if ((statuses & 1u << status) == 0)
             continue;
         struct assent_bytes ns = {key.base + 1, key.size - 4};
-        int64_t us = oldest_us(store, ns, status);
+        int64_t us = find(store, ns, status);
         oldest = oldest == 0 || (us != 0 && us < oldest) ? us : oldest;
     }
     store_cursor_close(&c);
     return oldest;
+}
+
+int64_t txn_oldest_unfinished_us(struct store_txn *store)
+{
+    return find_oldest_us(store, txn_unfinished(), oldest_us);
+}
+
+int64_t txn_find_oldest_need_us(struct store_txn *store)
+{
+    return find_oldest_us(store, UINT32_MAX, find_need_us);
 }
 
 /* Among the transactions of a namespace that have this status. */
@@ -280,13 +305,20 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
     if (from != 0) {
         status_key(&k, ns, from);
         key_place(&k, t->created_us, name);
-        store_remove_key(store, STORE_TXN_INDEX, key_bytes(&k));
+        if (t->renews)
+            (void)store_del(store, STORE_TXN_INDEX, key_bytes(&k));
+        else
+            store_remove_key(store, STORE_TXN_INDEX, key_bytes(&k));
         count_add(store, ns, t->mode, from, -1);
     }
     if (to != 0) {
+        struct store_key decided;
+        key_init(&decided);
+        if (t->renews)
+            key_u64(&decided, (uint64_t)t->decided_us);
         status_key(&k, ns, to);
         key_place(&k, t->created_us, name);
-        store_insert(store, STORE_TXN_INDEX, key_bytes(&k), nothing);
+        store_insert(store, STORE_TXN_INDEX, key_bytes(&k), key_bytes(&decided));
         count_add(store, ns, t->mode, to, 1);
     }
     if (t->business_key.size == 0 || (from != 0 && to != 0))

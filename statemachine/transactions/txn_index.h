@@ -2,6 +2,7 @@
  * there are.  Private to statemachine/.
  *
  *   TXN_INDEX  STATUS ns 0 status place    listings; place: created, xid without its namespace
+ *                                          -> nothing, or the time of the decision of one that renews
  *   TXN_INDEX  BUSINESS ns 0 key 0 place   transactions of a business key
  *   TXN_INDEX  COUNT ns 0 mode status      -> how many; absent: none
  *   TXN_INDEX  OUTCOME ns 0 outcome place  those with an outcome other than TXN_OUTCOME_NONE
@@ -50,8 +51,8 @@ void txn_counts_all(struct store_txn *store, uint64_t counts[TXN_MODE_NR][TXN_ST
 uint64_t txn_count_blocked_keys(struct store_txn *store);
 /* When the oldest transaction that has not ended began, in any namespace; 0: all have ended. */
 int64_t txn_oldest_unfinished_us(struct store_txn *store);
-/* The same among the listed transactions with these statuses, a bit each. */
-int64_t txn_find_oldest_us(struct store_txn *store, uint32_t statuses);
+/* Since when any listed transaction may have written a guard row that it still needs; 0: none has. */
+int64_t txn_find_oldest_need_us(struct store_txn *store);
 /* Call `look` for transactions of a mode that have not ended, in any namespace, until it returns true.  It
  * writes nothing. */
 typedef bool (*txn_look_fn)(void *data, struct store_txn *store, struct assent_bytes xid,
@@ -115,6 +116,7 @@ struct txn_filter {
     struct assent_bytes text;                 /* part of the reason or of the last error; empty: any */
     struct assent_bytes owner;                /* empty: any */
     struct assent_bytes kind;                 /* empty: any; else one of WORDS_KIND */
+    struct assent_bytes process;              /* empty: any; else the name of a process */
     const struct wait_filter *waits;          /* of a query; NULL: any */
     bool failing;
     int64_t next_after_us; /* 0: any; else its next call is due later */

@@ -23,7 +23,8 @@ from situations import ALONE, KILLS, PAIRED  # noqa: E402
 LANGUAGES = sorted(path.parent.name for path in HERE.glob("*/prepare"))
 SERVERS = {"postgresql": Postgres, "mariadb": MySql}
 for subject in ("decisions", "votes", "copies", "uplinks", "handles", "events", "revocations",
-                "process_runs", "process_failures", "process_steps", "process_commands", "process_kills"):
+                "process_runs", "process_failures", "process_steps", "process_commands", "process_commits",
+                "process_kills"):
     importlib.import_module(subject)  # which adds its situations
 
 

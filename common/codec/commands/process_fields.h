@@ -49,6 +49,7 @@ static const struct field process_start_fields[] = {
     [PROCESS_START_OF_ROW + OF_ROW_CREATED_US] = UINT("rowCreatedUs", FIELD_INTERNAL, 0),
     [PROCESS_START_OF_ROW + OF_ROW_MAY_HAVE_RUN] = BOOL("mayHaveRun", FIELD_INTERNAL),
     [PROCESS_START_UNDO_NAME] = LABEL("undoName"),
+    [PROCESS_START_TAKES] = XID("takes", SINCE(LEVEL_PROCESS_COMMITS)),
     END,
 };
 static const struct field process_signal_fields[] = {
@@ -121,6 +122,8 @@ static const struct field wait_fields[] = {
     [PROCESS_WAIT_TIMEOUT_MS] = UINT("timeoutMs", 0, WAIT_MS_MAX),
     [PROCESS_WAIT_UNTIL_MS] = UINT("untilMs", 0, UNTIL_MS_MAX),
     [PROCESS_WAIT_HARMLESS] = HARMLESS,
+    [PROCESS_WAIT_ANY] =
+        OBJECTS("any", SINCE(LEVEL_PROCESS_COMMITS), PROCESS_AWAITED_NAMES_MAX, declared_signal_fields),
     END,
 };
 static const struct field end_fields[] = {
@@ -129,6 +132,12 @@ static const struct field end_fields[] = {
     END,
 };
 static const struct field stop_fields[] = {[PROCESS_STOP_MESSAGE] = MESSAGE("message", REQ), END};
+static const struct field commit_fields[] = {[PROCESS_COMMIT_CANCELLABLE] = BOOL("cancellable", 0), END};
+static const struct field restart_fields[] = {
+    [PROCESS_RESTART_INPUT] = VALUE("input"),
+    [PROCESS_RESTART_VERSION] = UINT("version", 0, UINT32_MAX),
+    END,
+};
 static const struct field process_advance_fields[] = {
     [PROCESS_ADVANCE_XID] = XID("xid", REQ),
     [PROCESS_ADVANCE_INCARNATION] = TEXT("incarnation", 0, WORD_BYTES_MAX),
@@ -141,6 +150,10 @@ static const struct field process_advance_fields[] = {
     [PROCESS_ADVANCE_STOP] = OBJECT("stop", stop_fields),
     [PROCESS_ADVANCE_STEP] =
         OBJECTS("step", FIELD_SINGLE | SINCE(LEVEL_FORWARD_PROCESSES), 1, step_call_fields),
+    [PROCESS_ADVANCE_COMMIT] =
+        OBJECTS("commit", FIELD_SINGLE | SINCE(LEVEL_PROCESS_COMMITS), 1, commit_fields),
+    [PROCESS_ADVANCE_RESTART] =
+        OBJECTS("restart", FIELD_SINGLE | SINCE(LEVEL_PROCESS_COMMITS), 1, restart_fields),
     END,
 };
 

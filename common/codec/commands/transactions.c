@@ -136,6 +136,7 @@ static const struct field txn_delegate_fields[] = {
     [TXN_DELEGATE_PAYLOAD] = BODY("payload", 0),
     [TXN_DELEGATE_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
     [TXN_DELEGATE_INCARNATION] = TEXT("incarnation", 0, WORD_BYTES_MAX),
+    [TXN_DELEGATE_HAND_OVER] = BOOL("handOver", SINCE(LEVEL_PROCESS_COMMITS)),
     END,
 };
 static const struct field txn_conclude_fields[] = {
@@ -551,6 +552,8 @@ static const struct field query_txn_list_fields[] = {
     [QUERY_TXN_LIST_OVERDUE_MS] = UINT("overdueMs", 0, TIME_MS_MAX),
     [QUERY_TXN_LIST_TEXT] = TEXT("text", 0, TEXT_BYTES_MAX),
     [QUERY_TXN_LIST_KIND] = WORD("kind", 0, WORDS_KIND),
+    [QUERY_TXN_LIST_PROCESS] = NAME("process", 0),
+    [QUERY_TXN_LIST_SIGNAL] = NAME("signal", 0),
     END};
 static const struct field query_txn_actions_fields[] = {
     [QUERY_TXN_ACTIONS_XID] = XID("xid", REQ),

@@ -162,7 +162,8 @@ enum {
     TXN_DELEGATE_SIGNING_KEY,
     TXN_DELEGATE_PAYLOAD,
     TXN_DELEGATE_TIMEOUT_MS,
-    TXN_DELEGATE_INCARNATION
+    TXN_DELEGATE_INCARNATION,
+    TXN_DELEGATE_HAND_OVER
 };
 enum { TXN_CONCLUDE_XID, TXN_CONCLUDE_BRANCH, TXN_CONCLUDE_COMMITTED };
 #define STEP_KEY_BYTES_MIN 32
@@ -492,7 +493,9 @@ enum {
     QUERY_TXN_LIST_STEP,       /* unfinished, and this branch is in progress or has failed */
     QUERY_TXN_LIST_OVERDUE_MS, /* unfinished, and some of its work has been due for so long */
     QUERY_TXN_LIST_TEXT,       /* part of the reason or of the last error */
-    QUERY_TXN_LIST_KIND
+    QUERY_TXN_LIST_KIND,
+    QUERY_TXN_LIST_PROCESS, /* a process of this name */
+    QUERY_TXN_LIST_SIGNAL   /* a process that waits for this signal */
 };
 static_assert(TXN_ACT_MANY_FILTER + QUERY_TXN_LIST_NR == TXN_ACT_MANY_DECISION,
               "stored positions never move");

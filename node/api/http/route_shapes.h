@@ -153,8 +153,9 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"), MAYBE(TEXT, "step"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
       WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), TEXT("reason"));
-#define ENTRY_KINDS "call wait sleep"
-SHAPE(process_position, "OpenPosition", WORD("kind", ENTRY_KINDS), TEXT("name"), MAYBE(UINT, "untilMs"),
+#define ENTRY_KINDS "call wait sleep commit"
+SHAPE(process_position, "OpenPosition", WORD("kind", ENTRY_KINDS " restart"), TEXT("name"),
+      MAYBE(NAMES, "names"), MAYBE(UINT, "untilMs"),
       MAYBE(TEXT, "xid"), MAYBE(UINT, "attempts"), MAYBE(UINT, "nextAttemptMs"));
 SHAPE(transaction, "Transaction", HEAD, {"current", ANSWER_OBJECT, ANSWER_MAYBE, NULL, &process_position},
       MAYBE(TEXT, "incarnation"), ARCHIVED, MAYBE(BOOL, "detailsOmitted"),
@@ -459,7 +460,7 @@ SHAPE(info, "Info", {"app", ANSWER_OBJECT, 0, NULL, &app}, {"node", ANSWER_OBJEC
 /* ---- processes */
 
 SHAPE(process_entry, "JournalEntry", WORD("kind", ENTRY_KINDS), TEXT("name"),
-      WORD("outcome", "result failure signal timeout"), UINT("atMs"), MAYBE(TEXT, "xid"),
+      WORD("outcome", "result failure signal timeout done"), UINT("atMs"), MAYBE(TEXT, "xid"),
       MAYBE(JSON, "value"), MAYBE(BOOL, "valueOmitted"), MAYBE(TEXT, "message"), MAYBE(BOOL, "refused"));
 SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "value"),
       MAYBE(BOOL, "valueOmitted"), UINT("atMs"),
@@ -475,6 +476,7 @@ SHAPE(process_event, "ProcessEvent", TIME("timeUs"), INT("rank"),
 SHAPE(process_story, "ProcessStory", LIST("events", process_event), BOOL("stepsOmitted"), NEXT);
 SHAPE(process, "Process", TEXT("xid"), MAYBE(TEXT, "incarnation"), TEXT("name"), UINT("version"),
       JSON("input"), JSON("context"), UINT("startedMs"), TEXT("startId"), UINT("round"),
+      UINT("restarts"), UINT("finalPositions"), BOOL("cancellable"), MAYBE(TEXT, "takenXid"),
       WORD("status", WORDS_STATUS), UINT("failures"),
       {"outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME}, MAYBE(JSON, "result"), MAYBE(TEXT, "reason"),
       MAYBE(BOOL, "failed"), MAYBE(TEXT, "error"), MAYBE(UINT, "undoneMs"),

@@ -983,6 +983,9 @@ export const en = {
     "cause.PROCESS_IDLE": "The process has not moved in its last run",
     "cause.SIGNAL_UNUSED": "The process has neither used nor undone a signal",
     "cause.CANCELLED_LATE": "The application has cancelled the process too late for a rollback",
+    "cause.STEPS_NOT_TAKEN": "Its start created no process, so its steps were confirmed",
+    "cause.STEPS_MISSING": "The process did not get the steps of the transaction that started it",
+    "cause.TAKEN_STEPS_LOST": "A restore may have lost the steps of the transaction that started the process",
     "cause.OUTCOME_OF_CALL": "The outcome is that of one of its calls",
 
     "closed": "The cluster is closed after a restore.",

@@ -957,6 +957,9 @@ export const zh = {
     "cause.PROCESS_IDLE": "流程在上次运行中没有进展",
     "cause.SIGNAL_UNUSED": "流程有一个信号既未使用也未撤销",
     "cause.CANCELLED_LATE": "应用取消流程时已来不及回滚",
+    "cause.STEPS_NOT_TAKEN": "其启动未创建流程，因此其步骤已被确认",
+    "cause.STEPS_MISSING": "流程未能接管启动它的事务的步骤",
+    "cause.TAKEN_STEPS_LOST": "恢复可能丢失了启动该流程的事务的步骤",
     "cause.OUTCOME_OF_CALL": "该结果来自它的某次调用",
 
     "closed": "集群在恢复后处于关闭状态。",

@@ -3,11 +3,13 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/caller/step.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/kind.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/on_demand.h"
 #include "statemachine/transactions/suspend.h"
@@ -105,6 +107,20 @@ int delegate_announce_query(struct apply *a, struct assent_bytes xid, struct txn
 
 /* ---- the delegation ---- */
 
+static bool has_nested_database(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    uint32_t n;
+    bool has = false;
+    struct txn child;
+    struct store_key *children = nest_list_children(store, xid, t, &n);
+    for (uint32_t i = 0; i < n && !has; i++)
+        has = txn_load(store, key_bytes(&children[i]), &child) &&
+              (txn_find_databases(child.mode) != DATABASES_NONE ||
+               has_nested_database(store, key_bytes(&children[i]), &child));
+    free(children);
+    return has;
+}
+
 static int check_transaction(struct apply *a, struct assent_bytes xid, const struct txn *t, bool is_announced)
 {
     if (!step_can_own(t) || t->parent.size > 0)
@@ -155,6 +171,9 @@ int txn_delegate(struct apply *a)
         return t.status == TXN_PREPARING ? write_delegation(a, xid, &t) : txn_decided(a, &t);
     if ((rv = check_transaction(a, xid, &t, is_stored)) != ASSENT_OK)
         return rv;
+    t.process.is_call = arg_bool(c, TXN_DELEGATE_HAND_OVER, false);
+    if (t.process.is_call && (t.mode != TXN_MODE_TCC || has_nested_database(a->txn, xid, &t)))
+        return nest_refuse_database(a);
     const uint64_t delay_ms = arg_uint(c, TXN_DELEGATE_TIMEOUT_MS, QUERY_DELAY_MS_DEFAULT);
     /* The order of these writes is part of the state's digest. */
     enter_preparing(a, xid, &t, 0);
@@ -281,7 +300,7 @@ void delegate_decide_commit(struct apply *a, struct assent_bytes xid, struct txn
     if (!t->two_phase.concluded) {
         if (a->level >= LEVEL_ANNOUNCED_QUERIES)
             losses = nest_roll_back_undecided(a, xid, t);
-        if (t->process.is_call && nest_inside(a->txn, t))
+        if (delegate_is_handed(t) || (t->process.is_call && nest_inside(a->txn, t)))
             cast_vote(a, xid, t);
         else
             txn_decide(a, xid, t, TXN_COMMITTING);
@@ -333,7 +352,9 @@ int txn_conclude(struct apply *a)
         return conclude_claims(a, xid, &t);
     if (!delegate_names_row(a->txn, xid, &t, arg_bytes(a->command, TXN_CONCLUDE_BRANCH)))
         return refuse(a, ASSENT_CONFLICT, "the decision was not delegated to that branch");
-    if (t.process.is_call)
+    if (t.process.has_voted && a->level >= LEVEL_PROCESS_COMMITS)
+        return txn_answer(a, xid, &t);
+    if (t.process.is_call && !delegate_is_handed(&t))
         return refuse(a, ASSENT_INVALID, "the call of a process is concluded with /process/advance");
     const bool is_open = a->level >= LEVEL_ANNOUNCED_QUERIES ? delegate_is_open(&t) && t.status != TXN_STOPPED
                                                              : t.status == TXN_PREPARING;

@@ -25,7 +25,8 @@
  *
  * The call of a process only votes where another transaction would commit, and is then no longer open.  A
  * call of one step has no query: it rolls back at once, since its cancel bars the row or undoes its work.
- * Its timeout only ends an attempt.
+ * Its timeout only ends an attempt.  A delegation that *hands over* makes any transaction a call, whose
+ * parent is yet to start (process/handover.c).
  *
  * An operator may decide without the row, which leaves the outcome UNVERIFIED.  A restore puts no such
  * transaction in doubt, since the row still decides, and a move waits for its end.  Pruning keeps the rows
@@ -53,6 +54,12 @@ static inline bool delegate_is_querying(const struct txn *t)
 static inline bool delegate_is_idle(const struct txn *t)
 {
     return t->process.is_one_step && t->status == TXN_ACTIVE && t->deadline_us == 0;
+}
+
+/* Is the start of a process to take it? */
+static inline bool delegate_is_handed(const struct txn *t)
+{
+    return t->process.is_call && t->parent.size == 0;
 }
 
 /* Does the caller's row of this branch decide it, or has it? */

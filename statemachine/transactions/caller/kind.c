@@ -34,6 +34,8 @@ static bool is_proven(const struct apply *a, struct assent_bytes xid, const stru
 
 static int check_rollback(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
+    if (delegate_is_handed(t) && t->process.has_voted && t->status == TXN_PREPARING)
+        return refuse(a, ASSENT_TXN_DECIDED, "the caller's local transaction has committed");
     if (t->two_phase.concluded ||
         (delegate_is_querying(t) && !is_proven(a, xid, t) && !t->two_phase.wants_rollback))
         return delegate_refuse_decision(a, t);
@@ -132,6 +134,8 @@ const struct txn_own_call caller_query = {
 
 static bool allows(const struct txn *t, enum act act)
 {
+    if (t->status == TXN_PREPARING && delegate_is_handed(t) && act == ACT_BACK)
+        return true;
     return t->status == TXN_PREPARING && delegate_is_querying(t) &&
            (act == ACT_RETRY || act == ACT_SKIP || act == ACT_BACK || act == ACT_CORRECT);
 }

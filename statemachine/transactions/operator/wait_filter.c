@@ -63,6 +63,7 @@ int wait_filter_parse(struct apply *a, struct wait_filter *f)
         .sm = a->sm,
         .now_us = a->now_us,
         .step = arg_bytes(a->command, QUERY_TXN_LIST_STEP),
+        .signal = arg_bytes(a->command, QUERY_TXN_LIST_SIGNAL),
         .overdue_us = (int64_t)arg_uint(a->command, QUERY_TXN_LIST_OVERDUE_MS, 0) * 1000,
     };
     if (!values_find_word(WORDS_WAITING_FOR, reason, &position))
@@ -90,6 +91,9 @@ bool wait_filter_matches(const struct wait_filter *f, struct assent_bytes xid, c
                          uint32_t *rows)
 {
     if (f->step.size > 0 && !is_at_step(sm_read(f->sm), xid, t, f->step))
+        return false;
+    if (f->signal.size > 0 && !(txn_get_traits(t)->has_calls &&
+                                txn_get_kind(t)->views->awaits_signal(sm_read(f->sm), xid, f->signal)))
         return false;
     if (f->reasons == 0 && f->overdue_us == 0)
         return true;

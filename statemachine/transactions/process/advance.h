@@ -20,8 +20,16 @@ static inline struct assent_bytes process_get_message(const struct command *obje
 /* The caller writes `more` further pairs. */
 int process_write_response(struct apply *a, const struct process *p, uint32_t more);
 int process_refuse_position(struct apply *a, const struct process *p);
-/* May a call take the open position? */
+/* The response has the entry of the open position if that gets its outcome at once.  Saves. */
+int process_proceed_and_respond(struct apply *a, struct process *p);
+[[nodiscard]] int process_check_no_wait(struct apply *a, const struct process *p);
+/* May a call or a commit take the open position? */
 [[nodiscard]] int process_check_position(struct apply *a, const struct process *p);
+
+/* ---- commit.c ---- */
+
+[[nodiscard]] int process_commit(struct apply *a, struct process *p);
+[[nodiscard]] int process_restart(struct apply *a, struct process *p);
 
 /* ---- attempts.c ---- */
 

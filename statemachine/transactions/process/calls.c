@@ -227,13 +227,22 @@ void process_follow_open_call(struct apply *a, struct process *p, enum process_m
     }
 }
 
+/* Another process may have taken the id of its parent. */
+static bool owns_call(const struct process *p, struct assent_bytes xid, const struct txn *call)
+{
+    if (call->created_us >= p->txn.created_us)
+        return true;
+    const struct store_key handed = process_load_handed(p);
+    return bytes_equal(key_bytes(&handed), xid);
+}
+
 void process_follow_call(struct apply *a, struct assent_bytes xid, const struct txn *call)
 {
     struct process p;
     const bool has_news = is_flagged(call) || txn_ended(call->status) || has_committed(call) ||
                           delegate_is_idle(call) || call->process.has_passed_cancel;
-    if (!has_news || !process_load(a->txn, call->parent, &p) || p.txn.created_us > call->created_us)
-        return; /* in the last case, another process has taken the id */
+    if (!has_news || !process_load(a->txn, call->parent, &p) || !owns_call(&p, xid, call))
+        return;
     if (is_flagged(call) && call->outcome > p.txn.outcome)
         txn_flag(a, p.xid, &p.txn, call->outcome,
                  bytes_of("the process has a call with a heuristic or unverified outcome"));

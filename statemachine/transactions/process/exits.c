@@ -80,7 +80,7 @@ void process_settle_commit(struct apply *a, struct assent_bytes xid, struct txn 
     if (p.txn.status == TXN_SUSPENDED)
         txn_move(&p.txn, p.txn.suspended_from);
     p.txn.suspended_from = (enum txn_status)0;
-    decide_to_keep_work(a, &p, PROCESS_SIGNALS_MAX);
+    decide_to_keep_work(a, &p, UINT32_MAX);
     process_proceed(a, &p, MOVED_BY_OTHER);
     process_save_and_reload(a, &p, t);
 }

@@ -162,7 +162,7 @@ static uint64_t hash_process(uint64_t hash, const struct apply *a, struct assent
                              const struct txn *)
 {
     const struct process_wait wait = process_find_wait(a->txn, a->wall, a->now_us, xid);
-    const uint64_t counts[] = {wait.positions, wait.signals};
+    const uint64_t counts[] = {wait.positions | (uint64_t)wait.restarts << 32, wait.signals};
     struct txn call;
     hash = fingerprint_hash_numbers(hash, counts, sizeof counts / sizeof counts[0]);
     if (wait.kind != PROCESS_AWAITS_CALL || !txn_load(a->txn, key_bytes(&wait.name), &call))
@@ -233,6 +233,7 @@ const struct txn_views process_views = {
     .show = show,
     .describe_wait = describe_wait,
     .show_undo = process_show_undo,
+    .awaits_signal = process_awaits_signal,
     .find_ready_us = find_ready_us,
 };
 

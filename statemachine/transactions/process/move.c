@@ -58,22 +58,31 @@ static bool has_unused_signals(const struct process *p)
     for (bool found = store_cursor_seek(&cursor, key_bytes(&prefix), &key, NULL); found && has_all;
          found = store_cursor_next(&cursor, &key, NULL)) {
         (void)row_take(&key, key.size - sizeof(uint64_t));
-        has_all = row_take_u64(&key) < p->state.signals;
+        has_all = process_has_row(p, PROCESS_ROW_SIGNAL, (uint32_t)row_take_u64(&key));
     }
     store_cursor_close(&cursor);
     return has_all;
 }
 
+static bool has_signals(const struct process *p)
+{
+    uint32_t n = 0;
+    for (uint32_t i = process_find_signal(p, 0); i < p->state.signals; i = process_find_signal(p, i + 1), n++)
+        if (!process_has_row(p, PROCESS_ROW_SIGNAL, i))
+            return false;
+    return n == process_count_signals(p);
+}
+
 static bool has_journal(const struct process *p)
 {
     const struct process_state *s = &p->state;
-    const bool has_open = s->phase != PROCESS_RUNNING || s->attempts > 0;
+    const bool has_open = s->phase == PROCESS_CALLING || s->phase == PROCESS_WAITING || s->attempts > 0;
     struct process_entry entry;
     for (uint32_t i = 0; i < s->length + has_open; i++) {
         if (!process_has_row(p, PROCESS_ROW_ENTRY, i))
             return false;
         process_load_entry(p, i, &entry);
-        if (entry.outcome == ENTRY_SIGNAL && entry.signal >= s->signals)
+        if (entry.outcome == ENTRY_SIGNAL && !process_has_row(p, PROCESS_ROW_SIGNAL, entry.signal))
             return false;
     }
     return true;
@@ -88,9 +97,9 @@ bool process_has_all_rows(struct store_txn *store, struct assent_bytes xid, cons
     if (callback.url.size > ASSENT_URL_BYTES_MAX || callback.signing_key.size > STEP_KEY_BYTES_MAX ||
         !process_load(store, xid, &p) || !process_has_row(&p, PROCESS_ROW_START, 0))
         return false;
-    for (uint32_t i = 0; i < p.state.signals; i++)
-        if (!process_has_row(&p, PROCESS_ROW_SIGNAL, i))
-            return false;
+    if ((p.state.restarts > 0 && !process_has_row(&p, PROCESS_ROW_RESTART, 0)) ||
+        (p.state.has_handed_steps && process_load_handed(&p).size == 0) || !has_signals(&p))
+        return false;
     for (uint32_t i = 0; i < p.state.past_attempts; i++)
         if (!process_has_row(&p, PROCESS_ROW_ATTEMPT, i))
             return false;

@@ -10,8 +10,6 @@
 #include "statemachine/transactions/process/rows.h"
 #include "statemachine/transactions/whole.h"
 
-/* Positions and signals that one command passes after the decision.  A timer continues with the rest. */
-static constexpr uint32_t STEPS_PER_COMMAND = 32;
 /* After a run for which the instance had no connection. */
 static constexpr int64_t BUSY_PAUSE_US = 1'000'000;
 
@@ -127,8 +125,7 @@ static void follow_wait(struct apply *a, struct process *p, enum process_mover m
 {
     struct process_entry entry;
     process_load_entry(p, p->state.length, &entry);
-    entry.data = bytes_of("");
-    if (entry.kind == ENTRY_WAIT && process_use_signal(p, key_bytes(&entry.name), &entry.signal)) {
+    if (entry.kind == ENTRY_WAIT && process_use_signal(p, &entry)) {
         entry.outcome = ENTRY_SIGNAL;
     } else if (process_is_overdue(a, p)) {
         entry.outcome = ENTRY_TIMEOUT;
@@ -136,6 +133,7 @@ static void follow_wait(struct apply *a, struct process *p, enum process_mover m
         process_set_deadline(a, p);
         return;
     }
+    entry.data = bytes_of("");
     end_wait(p);
     process_append_entry(a, p, &entry, mover);
 }
@@ -151,7 +149,10 @@ static void begin_undo(struct process *p, enum process_undo undo, uint32_t signa
 static void pass_signal(struct apply *a, struct process *p)
 {
     struct process_signal signal;
-    const uint32_t ordinal = p->state.passed_signals++;
+    const uint32_t ordinal = process_find_signal(p, p->state.passed_signals);
+    p->state.passed_signals = MIN(ordinal + 1, p->state.signals);
+    if (ordinal >= p->state.signals)
+        return;
     process_load_signal(p, ordinal, &signal);
     if (signal.state == SIGNAL_UNDOING && p->txn.status == TXN_STOPPED)
         process_drop_signal(a, p, ordinal);
@@ -160,19 +161,23 @@ static void pass_signal(struct apply *a, struct process *p)
         begin_undo(p, PROCESS_UNDO_SIGNAL, ordinal);
 }
 
-/* False: it has not ended yet. */
-static bool decide_call(struct apply *a, struct process *p, struct assent_bytes xid)
+/* One that was handed over may still wait with its vote, if it is suspended or was restored. */
+bool process_decide_call(struct apply *a, struct process *p, struct assent_bytes xid,
+                         enum txn_status decision)
 {
     struct txn call;
     if (!txn_load(a->txn, xid, &call))
         return true;
-    if (call.status == TXN_PREPARING && p->txn.status == TXN_COMMITTING) {
+    const bool has_voted = call.status == TXN_PREPARING && call.process.has_voted;
+    if (has_voted && decision == TXN_COMMITTING) {
         txn_decide(a, xid, &call, TXN_COMMITTING);
         txn_save(a, xid, &call);
-    } else if (call.status == TXN_PREPARING) {
+    } else if (has_voted) {
         call.asked = p->txn.asked;
         txn_back(a, xid, &call, bytes_of("its process rolled back"));
     }
+    if (!txn_ended(call.status))
+        p->state.awaited = process_hash_xid(xid);
     return txn_ended(call.status);
 }
 
@@ -183,10 +188,8 @@ static void pass_position(struct apply *a, struct process *p)
     struct process_signal signal;
     const bool commits = p->txn.status == TXN_COMMITTING;
     process_load_entry(p, process_find_next_position(p), &entry);
-    if (entry.outcome == ENTRY_RESULT && !decide_call(a, p, key_bytes(&entry.call))) {
-        s->awaited = process_hash_xid(key_bytes(&entry.call));
+    if (entry.outcome == ENTRY_RESULT && !process_decide_call(a, p, key_bytes(&entry.call), p->txn.status))
         return;
-    }
     s->passed_positions++;
     if (commits || entry.outcome != ENTRY_SIGNAL)
         return;
@@ -223,11 +226,15 @@ static bool take_step(struct apply *a, struct process *p)
 {
     const struct process_state *s = &p->state;
     const enum txn_status status = p->txn.status;
-    const bool has_positions = status != TXN_STOPPED && s->passed_positions < s->length;
-    if (s->passed_signals < s->signals && !(status == TXN_COMMITTING && has_positions))
+    const bool has_positions = status != TXN_STOPPED && process_has_positions(p);
+    if (s->has_handed_steps && status != TXN_ROLLING_BACK)
+        process_decide_handed(a, p, status);
+    else if (s->passed_signals < s->signals && !(status == TXN_COMMITTING && has_positions))
         pass_signal(a, p);
     else if (has_positions)
         pass_position(a, p);
+    else if (s->has_handed_steps)
+        process_decide_handed(a, p, status);
     else if (status == TXN_ROLLING_BACK && s->must_undo_start)
         begin_undo(p, PROCESS_UNDO_START, 0);
     else if (status != TXN_STOPPED && s->has_lingering_calls && s->ended_positions < s->length)
@@ -250,7 +257,7 @@ static void carry_out_decision(struct apply *a, struct process *p)
     if (is_stopped)
         s->undo = PROCESS_UNDO_NONE;
     for (uint32_t steps = 0; s->undo == PROCESS_UNDO_NONE && s->awaited == 0; steps++) {
-        if (steps == STEPS_PER_COMMAND) {
+        if (steps == PROCESS_STEPS_PER_COMMAND) {
             timer_set(a->txn, a->now_us + 1, TIMER_PROCESS, p->xid);
             return;
         }
@@ -273,6 +280,8 @@ void process_proceed(struct apply *a, struct process *p, enum process_mover move
     const bool is_decided = status == TXN_COMMITTING || status == TXN_ROLLING_BACK || status == TXN_STOPPED;
     if (s->phase == PROCESS_CALLING || s->has_step_call)
         process_follow_open_call(a, p, mover);
+    else if (process_is_committing(p))
+        process_follow_commit(a, p, mover);
     else if (s->phase == PROCESS_WAITING && status == TXN_ACTIVE)
         follow_wait(a, p, mover);
     else if (s->phase == PROCESS_WAITING && is_decided)

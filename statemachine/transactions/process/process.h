@@ -14,6 +14,7 @@
  *   rows.c      what is stored            start.c    start and cancel       signal.c   signals
  *   advance.c   the operations of a run   proceed.c  whatever is due next   dates.c    the wall clock
  *   attempts.c  their calls               calls.c    what follows a call    exits.c    operators' exits
+ *   commit.c    commits and restarts      handover.c the steps of the starting transaction
  *   view.c      the status, and the bodies of callbacks                     move.h     to another cluster
  *   past.c      failed attempts           story.c    all events in order
  *
@@ -21,7 +22,7 @@
  *
  * A restore puts an ACTIVE process in doubt, since the lost cluster may have made further calls.  It still
  * stores signals.  A process never shrinks, because a late signal needs its rows, and its calls are kept
- * until it has ended. */
+ * until it has ended or restarted. */
 #ifndef STATEMACHINE_PROCESS_H
 #define STATEMACHINE_PROCESS_H
 
@@ -59,9 +60,11 @@ struct process_wait {
     int64_t until_us;            /* elapsed time; 0: there is no limit */
     int64_t ready_us;            /* since when it could have moved */
     uint32_t positions, signals; /* that it has so far */
+    uint32_t restarts;
 };
 struct process_wait process_find_wait(struct store_txn *store, const struct wall *wall, int64_t now_us,
                                       struct assent_bytes xid);
+bool process_awaits_signal(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name);
 /* The pair "current" of a process that has an open position. */
 uint32_t process_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 void process_show_current(struct apply *a, struct assent_bytes xid);

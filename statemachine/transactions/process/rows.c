@@ -48,6 +48,30 @@ bool process_has_row(const struct process *p, enum process_row kind, uint32_t nu
     return get_row(p, kind, number).size > 0;
 }
 
+void process_remove_row(const struct process *p, enum process_row kind, uint32_t number)
+{
+    struct store_key k;
+    (void)usage_del(p->store, STORE_BRANCHES, make_numbered_key(&k, p, kind, number));
+}
+
+uint32_t process_find_signal(const struct process *p, uint32_t from)
+{
+    struct store_key prefix, k;
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    uint32_t ordinal = p->state.signals;
+    if (p->state.forgotten_signals == 0)
+        return from;
+    store_cursor_open_prefix(&cursor, p->store, STORE_BRANCHES,
+                             process_make_key(&prefix, p, PROCESS_ROW_SIGNAL, nothing));
+    if (store_cursor_seek(&cursor, make_numbered_key(&k, p, PROCESS_ROW_SIGNAL, from), &key, nullptr)) {
+        (void)row_take(&key, prefix.size);
+        ordinal = (uint32_t)row_take_u64(&key);
+    }
+    store_cursor_close(&cursor);
+    return ordinal;
+}
+
 static struct row_writer begin_row(struct assent_bytes value)
 {
     struct row_writer w = {malloc(FIXED_BYTES_MAX + value.size), 0, FIXED_BYTES_MAX + value.size};
@@ -111,9 +135,12 @@ static void encode_state(struct row_writer *w, const struct process_state *s)
     row_put_u8(w, s->must_undo_start);
     row_put_u8(w, (uint8_t)s->undo);
     row_put_u32(w, s->undone_signal);
-    const bool flags[] = {s->repeats_without_limit, s->has_step_call,          s->must_stop, s->must_fail,
-                          s->has_lingering_calls,   s->is_finished_by_operator};
-    const uint32_t counts[] = {s->discards,        s->round,        s->costly_attempts,
+    const bool flags[] = {
+        s->repeats_without_limit, s->has_step_call,           s->must_stop,        s->must_fail,
+        s->has_lingering_calls,   s->is_finished_by_operator, s->has_handed_steps, s->must_restart,
+        s->is_irrevocable};
+    const uint32_t counts[] = {s->final_positions, s->restarts,     s->forgotten_signals,
+                               s->discards,        s->round,        s->costly_attempts,
                                s->ended_positions, s->kept_signals, s->past_attempts};
     if (memcmp(flags, (const bool[sizeof flags]){}, sizeof flags) == 0 &&
         memcmp(counts, (const uint8_t[sizeof counts]){}, sizeof counts) == 0)
@@ -132,6 +159,12 @@ static void decode_newer_state(struct assent_bytes row, struct process_state *s)
     s->must_fail = row_take_u8(&row) != 0;
     s->has_lingering_calls = row_take_u8(&row) != 0;
     s->is_finished_by_operator = row_take_u8(&row) != 0;
+    s->has_handed_steps = row_take_u8(&row) != 0;
+    s->must_restart = row_take_u8(&row) != 0;
+    s->is_irrevocable = row_take_u8(&row) != 0;
+    s->final_positions = row_take_u32(&row);
+    s->restarts = row_take_u32(&row);
+    s->forgotten_signals = row_take_u32(&row);
     s->discards = row_take_u32(&row);
     s->round = row_take_u32(&row);
     s->costly_attempts = row_take_u32(&row);
@@ -145,7 +178,7 @@ static void decode_state(struct assent_bytes row, struct process_state *s)
 {
     *s = (struct process_state){};
     take_format(&row);
-    s->phase = (enum process_phase)take_enum(&row, PROCESS_WAITING);
+    s->phase = (enum process_phase)take_enum(&row, PROCESS_RESTARTING);
     s->length = row_take_u32(&row);
     s->value_bytes = row_take_u32(&row);
     s->signals = row_take_u32(&row);
@@ -163,7 +196,9 @@ static void decode_state(struct assent_bytes row, struct process_state *s)
     s->undone_signal = row_take_u32(&row);
     if (row.size > 0)
         decode_newer_state(row, s);
-    row_require(s->length <= PROCESS_POSITIONS_MAX && s->signals <= PROCESS_SIGNALS_MAX);
+    row_require(s->length <= PROCESS_POSITIONS_MAX && s->final_positions <= s->length);
+    row_require(s->forgotten_signals <= s->signals &&
+                s->signals - s->forgotten_signals <= PROCESS_SIGNALS_MAX);
     row_require(s->passed_positions <= s->length && s->passed_signals <= s->signals);
     row_require(s->undo != PROCESS_UNDO_SIGNAL || s->undone_signal < s->signals);
 }
@@ -226,6 +261,49 @@ void process_put_start(const struct process *p, const struct process_start *star
     finish_row(p, PROCESS_ROW_START, 0, &w);
 }
 
+static struct process_restart decode_restart(struct assent_bytes row)
+{
+    struct process_restart restart;
+    take_format(&row);
+    restart.at_ms = row_take_u64(&row);
+    restart.input = row_take_bytes(&row);
+    return restart;
+}
+
+struct process_restart process_load_restart(const struct process *p)
+{
+    if (p->state.restarts > 0)
+        return decode_restart(get_row(p, PROCESS_ROW_RESTART, 0));
+    return (struct process_restart){process_load_start(p).at_ms, txn_callback_load(p->store, p->xid).payload};
+}
+
+void process_put_restart(const struct process *p, const struct process_restart *restart)
+{
+    struct row_writer w = begin_row(restart->input);
+    row_put_u64(&w, restart->at_ms);
+    row_put_bytes(&w, restart->input);
+    finish_row(p, PROCESS_ROW_RESTART, 0, &w);
+}
+
+static struct store_key decode_handed(struct assent_bytes row)
+{
+    take_format(&row);
+    return take_name(&row, STORED_XID_BYTES_MAX);
+}
+
+struct store_key process_load_handed(const struct process *p)
+{
+    const struct assent_bytes row = get_row(p, PROCESS_ROW_HANDED, 0);
+    return row.size > 0 ? decode_handed(row) : process_copy_text(nothing);
+}
+
+void process_put_handed(const struct process *p, struct assent_bytes xid)
+{
+    struct row_writer w = begin_row(nothing);
+    row_put_bytes(&w, xid);
+    finish_row(p, PROCESS_ROW_HANDED, 0, &w);
+}
+
 /* A restored cluster that reads the row of a lost start again gives the process another incarnation. */
 struct process_start_id process_make_start_id(const struct process *p)
 {
@@ -236,13 +314,17 @@ struct process_start_id process_make_start_id(const struct process *p)
     else
         (void)snprintf(id.text, sizeof id.text, "%016" PRIx64 "%016" PRIx64,
                        store_hash(p->xid, store_hash(row, 0)), store_hash(row, store_hash(p->xid, 1)));
+    if (p->state.restarts > 0)
+        (void)snprintf(id.text, sizeof id.text, "%016" PRIx64 "%016" PRIx64,
+                       store_hash(bytes_of(id.text), p->state.restarts),
+                       store_hash(bytes_of(id.text), ~(uint64_t)p->state.restarts));
     return id;
 }
 
 static void take_entry(struct assent_bytes row, struct process_entry *entry)
 {
-    entry->kind = (enum entry_kind)take_enum(&row, ENTRY_SLEEP);
-    entry->outcome = (enum entry_outcome)take_enum(&row, ENTRY_TIMEOUT);
+    entry->kind = (enum entry_kind)take_enum(&row, ENTRY_COMMIT);
+    entry->outcome = (enum entry_outcome)take_enum(&row, ENTRY_DONE);
     entry->is_refused = row_take_u8(&row) != 0;
     entry->signal = row_take_u32(&row);
     entry->at_ms = row_take_u64(&row);
@@ -385,6 +467,12 @@ void process_check_row(struct assent_bytes key, struct assent_bytes value)
         decode_state(value, &state);
     else if (kind == PROCESS_ROW_START)
         (void)decode_start(value);
+    else if (kind == PROCESS_ROW_RESTART)
+        (void)decode_restart(value);
+    else if (kind == PROCESS_ROW_HANDED)
+        (void)decode_handed(value);
+    else if (kind == PROCESS_ROW_FORMER_ID)
+        row_require(key.size == 2 * sizeof(uint64_t) && value.size <= 2 * ASSENT_NAME_BYTES_MAX + 1);
     else if (kind == PROCESS_ROW_ENTRY)
         decode_entry(value, &entry);
     else if (kind == PROCESS_ROW_SIGNAL)

@@ -7,6 +7,9 @@
  *   START                  -> the version, the wall time of the start, the context
  *   ENTRY position         -> struct process_entry; the one after the journal is the open position
  *   SIGNAL ordinal         -> struct process_signal
+ *   RESTART                -> struct process_restart, the last one
+ *   HANDED                 -> the xid of the transaction whose steps it has taken over
+ *   FORMER_ID time ordinal -> name 0 id, of a signal that a restart has forgotten at that wall time
  *   NAME name              -> whether signals of this name have an undo, or are harmless
  *   UNUSED name 0 ordinal  -> nothing
  *   ID name 0 id           -> nothing
@@ -27,13 +30,22 @@ enum process_row {
     PROCESS_ROW_NAME,
     PROCESS_ROW_UNUSED,
     PROCESS_ROW_ID,
+    PROCESS_ROW_RESTART,
+    PROCESS_ROW_HANDED,
+    PROCESS_ROW_FORMER_ID,
     PROCESS_ROW_ATTEMPT = 20,
     PROCESS_ROW_LABEL
 };
-enum process_phase { PROCESS_RUNNING, PROCESS_CALLING, PROCESS_WAITING };
+enum process_phase {
+    PROCESS_RUNNING,
+    PROCESS_CALLING,
+    PROCESS_WAITING,
+    PROCESS_COMMITTING,
+    PROCESS_RESTARTING
+};
 enum process_undo { PROCESS_UNDO_NONE, PROCESS_UNDO_SIGNAL, PROCESS_UNDO_START };
-enum entry_kind { ENTRY_CALL, ENTRY_WAIT, ENTRY_SLEEP };
-enum entry_outcome { ENTRY_OPEN, ENTRY_RESULT, ENTRY_FAILURE, ENTRY_SIGNAL, ENTRY_TIMEOUT };
+enum entry_kind { ENTRY_CALL, ENTRY_WAIT, ENTRY_SLEEP, ENTRY_COMMIT };
+enum entry_outcome { ENTRY_OPEN, ENTRY_RESULT, ENTRY_FAILURE, ENTRY_SIGNAL, ENTRY_TIMEOUT, ENTRY_DONE };
 enum signal_state {
     SIGNAL_UNUSED,
     SIGNAL_USED,
@@ -44,6 +56,8 @@ enum signal_state {
 };
 
 static constexpr size_t PROCESS_MESSAGE_BYTES_MAX = 1024;
+/* Positions and signals that one command passes.  A timer continues with the rest. */
+static constexpr uint32_t PROCESS_STEPS_PER_COMMAND = 32;
 /* These begin a reason that quotes the application; common/codec/conceal.c knows them. */
 #define PROCESS_REASON_FAILED    "the process has failed: "
 #define PROCESS_REASON_CANCELLED "the process was cancelled: "
@@ -51,10 +65,10 @@ static constexpr size_t PROCESS_MESSAGE_BYTES_MAX = 1024;
 struct process_state {
     enum process_phase phase;
     uint32_t length, value_bytes; /* of the journal */
-    uint32_t signals;
-    uint64_t awaited;  /* the hash of the xid of the call that must vote or end; 0: none */
-    bool has_progress; /* the run that is due has added to the journal */
-    int64_t ready_us;  /* when the run or the undo that is due first became possible */
+    uint32_t signals;             /* the next ordinal */
+    uint64_t awaited;             /* the hash of the xid of the call that must vote or end; 0: none */
+    bool has_progress;            /* the run that is due has added to the journal */
+    int64_t ready_us;             /* when the run or the undo that is due first became possible */
     /* Of the call at the open position. */
     uint32_t attempts;
     int64_t give_up_us; /* 0: it has no limit */
@@ -75,6 +89,10 @@ struct process_state {
     bool must_stop;     /* its last attempt has met a mistake in the code, so its limit does not count */
     bool must_fail;     /* an operator has said so */
     uint32_t round, costly_attempts;
+    bool has_handed_steps; /* whose transaction has not ended */
+    /* commit.c */
+    bool must_restart, is_irrevocable;
+    uint32_t final_positions, restarts, forgotten_signals;
     /* The end waits for failed calls that still compensate a step; so many positions have none. */
     bool has_lingering_calls;
     uint32_t ended_positions;
@@ -100,7 +118,8 @@ struct process_entry {
     uint32_t signal; /* its ordinal */
     uint64_t at_ms;
     struct store_key name, call;
-    struct assent_bytes data; /* the result or the message of a call */
+    /* The result or the message of a call, or the names of an open wait for several, one a line. */
+    struct assent_bytes data;
 };
 
 /* One that has failed, and that another has followed.  Several that have had no effect may share a row. */
@@ -132,6 +151,11 @@ struct process_start {
     struct assent_bytes context;
 };
 
+struct process_restart {
+    uint64_t at_ms;
+    struct assent_bytes input;
+};
+
 /* ---- rows.c.  What a load borrows from the store may be passed to a put. ---- */
 
 /* False: it is no process, or its removal has begun. */
@@ -142,8 +166,17 @@ struct process_start {
 void process_save(struct apply *a, struct process *p);
 
 bool process_has_row(const struct process *p, enum process_row kind, uint32_t number);
+void process_remove_row(const struct process *p, enum process_row kind, uint32_t number);
+/* The first ordinal from `from` on that has a signal, or else the next one to be given. */
+uint32_t process_find_signal(const struct process *p, uint32_t from);
 struct process_start process_load_start(const struct process *p);
 void process_put_start(const struct process *p, const struct process_start *start);
+/* The start stands in for it before the first restart. */
+struct process_restart process_load_restart(const struct process *p);
+void process_put_restart(const struct process *p, const struct process_restart *restart);
+/* Empty: it has none. */
+struct store_key process_load_handed(const struct process *p);
+void process_put_handed(const struct process *p, struct assent_bytes xid);
 void process_load_entry(const struct process *p, uint32_t position, struct process_entry *entry);
 /* At the open position. */
 void process_put_entry(const struct process *p, const struct process_entry *entry);
@@ -157,7 +190,7 @@ void process_put_label(const struct process *p, struct assent_bytes name, const 
 struct assent_bytes process_make_key(struct store_key *k, const struct process *p, enum process_row kind,
                                      struct assent_bytes name);
 
-/* Identifies its start among all clusters and namespaces, and stays after a restore or a move. */
+/* Identifies its last start among all clusters and namespaces, and stays after a restore or a move. */
 struct process_start_id {
     char text[33];
 };
@@ -187,19 +220,41 @@ static inline bool process_is_undecided(const struct process *p)
     return txn_stands(&p->txn) == TXN_ACTIVE && p->txn.status != TXN_STOPPED;
 }
 
+static inline bool process_is_committing(const struct process *p)
+{
+    return p->state.phase == PROCESS_COMMITTING || p->state.phase == PROCESS_RESTARTING;
+}
+
+static inline uint32_t process_count_signals(const struct process *p)
+{
+    return p->state.signals - p->state.forgotten_signals;
+}
+
+/* Of an open wait or sleep, for bytes_take_to() with a newline. */
+static inline struct assent_bytes process_get_awaited_names(const struct process_entry *wait)
+{
+    return wait->data.size > 0 ? wait->data : key_bytes(&wait->name);
+}
+
 /* What a run must name.  It changes whenever the position moves back, which fences the earlier runs. */
 static inline struct incarnation process_get_run_incarnation(const struct process *p)
 {
     struct incarnation incarnation = p->txn.incarnation;
-    incarnation.token += p->state.discards;
+    incarnation.token += p->state.discards + p->state.restarts;
     return incarnation;
 }
 
-/* Of a decided process that has not passed all of them. */
+/* These two are for a decided process, which leaves out the positions that are final. */
+static inline bool process_has_positions(const struct process *p)
+{
+    return p->state.passed_positions + p->state.final_positions < p->state.length;
+}
+
 static inline uint32_t process_find_next_position(const struct process *p)
 {
     const struct process_state *s = &p->state;
-    return txn_stands(&p->txn) == TXN_COMMITTING ? s->passed_positions : s->length - 1 - s->passed_positions;
+    return txn_stands(&p->txn) == TXN_COMMITTING ? s->final_positions + s->passed_positions
+                                                 : s->length - 1 - s->passed_positions;
 }
 
 /* ---- proceed.c.  None of these saves the process, unless it flags it. ---- */
@@ -222,6 +277,9 @@ void process_save_and_reload(struct apply *a, struct process *p, struct txn *t);
 /* Give the open position its outcome. */
 void process_append_entry(struct apply *a, struct process *p, struct process_entry *entry,
                           enum process_mover mover);
+/* Commit a call that has voted, or roll it back.  False: it has not ended, and the process waits for it. */
+bool process_decide_call(struct apply *a, struct process *p, struct assent_bytes xid,
+                         enum txn_status decision);
 /* Take the last entry back. */
 void process_remove_entry(struct apply *a, struct process *p, const struct process_entry *last);
 
@@ -243,13 +301,26 @@ bool process_has_effect(struct store_txn *store, struct assent_bytes xid, const 
 /* The entry at the open position is about to be replaced. */
 void process_keep_attempt(struct apply *a, struct process *p);
 
+/* ---- commit.c ---- */
+
+void process_follow_commit(struct apply *a, struct process *p, enum process_mover mover);
+
+/* ---- handover.c ---- */
+
+/* The start's row has named this transaction, and has created the process or not.  Both save. */
+void process_take_steps(struct apply *a, struct process *p, struct assent_bytes xid);
+void process_refuse_steps(struct apply *a, struct assent_bytes xid);
+/* Like process_decide_call(), which may also stop it. */
+void process_decide_handed(struct apply *a, struct process *p, enum txn_status decision);
+
 /* ---- signal.c ---- */
 
 /* A later declaration may make a signal harmless or add an undo, but take neither away. */
 void process_declare_signal(const struct process *p, struct assent_bytes name, bool has_undo,
                             bool is_harmless);
-/* Use the oldest unused signal of the name at the open position.  False: there is none. */
-bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *ordinal);
+/* Give the open wait the oldest unused signal of its names.  False: there is none. */
+bool process_use_signal(struct process *p, struct process_entry *wait);
+bool process_has_awaited_name(const struct process_entry *wait, struct assent_bytes name);
 /* It will neither be used nor undone, so flag it unless it is harmless. */
 void process_drop_signal(struct apply *a, struct process *p, uint32_t ordinal);
 /* Of a decided process: mark an unused signal as one to undo, or else drop it.  True: it has an undo. */

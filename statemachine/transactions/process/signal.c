@@ -58,29 +58,49 @@ static void take_unused(const struct process *p, uint32_t ordinal, struct proces
     signal->has_undo = signal->has_undo || is_declared;
 }
 
-bool process_use_signal(struct process *p, struct assent_bytes name, uint32_t *ordinal)
+/* UINT32_MAX: there is none. */
+static uint32_t find_oldest_unused(const struct process *p, struct assent_bytes name)
 {
     struct store_key prefix;
     struct store_cursor cursor;
     struct assent_bytes key;
-    struct process_signal signal;
-    if (p->state.signals == 0)
-        return false;
+    uint32_t ordinal = UINT32_MAX;
     store_cursor_open_prefix(&cursor, p->store, STORE_BRANCHES,
                              process_make_key(&prefix, p, PROCESS_ROW_UNUSED, name));
-    const bool found = store_cursor_seek(&cursor, key_bytes(&prefix), &key, NULL);
-    if (found) {
+    if (store_cursor_seek(&cursor, key_bytes(&prefix), &key, NULL)) {
         (void)row_take(&key, prefix.size);
-        *ordinal = (uint32_t)row_take_u64(&key);
+        ordinal = (uint32_t)row_take_u64(&key);
     }
     store_cursor_close(&cursor);
-    if (!found)
+    return ordinal;
+}
+
+bool process_use_signal(struct process *p, struct process_entry *wait)
+{
+    struct process_signal signal;
+    uint32_t oldest = UINT32_MAX;
+    for (struct assent_bytes names = process_get_awaited_names(wait);
+         names.size > 0 && p->state.signals > 0;) {
+        const uint32_t ordinal = find_oldest_unused(p, bytes_take_to(&names, '\n'));
+        oldest = ordinal < oldest ? ordinal : oldest;
+    }
+    if (oldest == UINT32_MAX)
         return false;
-    take_unused(p, *ordinal, &signal);
+    take_unused(p, oldest, &signal);
     signal.state = SIGNAL_USED;
     signal.position = p->state.length;
-    process_put_signal(p, *ordinal, &signal);
+    process_put_signal(p, oldest, &signal);
+    wait->signal = oldest;
+    wait->name = signal.name;
     return true;
+}
+
+bool process_has_awaited_name(const struct process_entry *wait, struct assent_bytes name)
+{
+    bool has = bytes_equal(key_bytes(&wait->name), name);
+    for (struct assent_bytes names = wait->data; names.size > 0 && !has;)
+        has = bytes_equal(bytes_take_to(&names, '\n'), name);
+    return has;
 }
 
 void process_drop_signal(struct apply *a, struct process *p, uint32_t ordinal)
@@ -197,7 +217,7 @@ int process_signal(struct apply *a)
     if (!arg_present(c, PROCESS_SIGNAL_HAS_UNDO) && find_declaration(&p, name) == UNDECLARED)
         return refuse(a, ASSENT_INVALID, "name: the process has no signal %.*s", (int)name.size,
                       (const char *)name.base);
-    if (p.state.signals >= PROCESS_SIGNALS_MAX)
+    if (process_count_signals(&p) >= PROCESS_SIGNALS_MAX || p.state.signals == UINT32_MAX - 1)
         return refuse(a, ASSENT_LIMIT, "a process has at most %d signals", PROCESS_SIGNALS_MAX);
     const char *fate = accept_signal(a, &p);
     process_proceed(a, &p, MOVED_BY_OTHER);

@@ -15,6 +15,8 @@ static int check_start(struct apply *a, const struct txn_callback *callback)
     if (callback->signing_key.size < STEP_KEY_BYTES_MIN)
         return refuse(a, ASSENT_INVALID, "signingKey: a process needs one of at least %d bytes",
                       STEP_KEY_BYTES_MIN);
+    if (arg_present(a->command, PROCESS_START_TAKES) && !outbox_names_row(a, PROCESS_START_OF_ROW))
+        return refuse(a, ASSENT_INVALID, "takes: only an outbox row can take the steps of its transaction");
     if (callback->url.size == 0)
         return refuse(a, ASSENT_INVALID, "url: it is empty, so nobody could run the process");
     int rv = step_check_url(a, "url", callback->url);
@@ -95,11 +97,13 @@ int process_start(struct apply *a)
                         .state.ready_us = a->now_us,
                         .state.repeats_without_limit = a->level >= LEVEL_FORWARD_PROCESSES,
                         .state.must_undo_start = arg_bool(c, PROCESS_START_HAS_UNDO, false)};
+    const struct assent_bytes takes = arg_bytes(c, PROCESS_START_TAKES);
     const int rv = check_start(a, &callback);
-    if (rv != ASSENT_OK)
-        return rv;
-    if (txn_load(a->txn, p.xid, &p.txn))
-        return repeat_start(a, p.xid, &p.txn);
+    if (rv != ASSENT_OK || txn_load(a->txn, p.xid, &p.txn)) {
+        if (takes.size > 0 && outbox_names_row(a, PROCESS_START_OF_ROW))
+            process_refuse_steps(a, takes);
+        return rv != ASSENT_OK ? rv : repeat_start(a, p.xid, &p.txn);
+    }
     make_head(a, &p.txn);
     txn_callback_put(a->txn, p.xid, &callback);
     process_put_start(&p, &(struct process_start){.version = (uint32_t)arg_uint(c, PROCESS_START_VERSION, 0),
@@ -120,6 +124,8 @@ int process_start(struct apply *a)
     process_put_label(&p, bytes_of(""),
                       &(struct process_label){.undo_name = arg_bytes(c, PROCESS_START_UNDO_NAME)});
     process_save(a, &p);
+    if (takes.size > 0)
+        process_take_steps(a, &p, takes);
     outbox_record_start(a, p.xid, &p.txn, PROCESS_START_OF_ROW);
     return txn_answer_begin(a, p.xid, &p.txn, true);
 }
@@ -139,7 +145,10 @@ int process_cancel(struct apply *a)
     const bool is_too_late = before == TXN_STOPPED || stands == TXN_COMMITTING || stands == TXN_COMMITTED;
     if (t->outcome == TXN_OUTCOME_IN_DOUBT || (is_too_late && !arg_present(c, PROCESS_CANCEL_OF_ROW)))
         return txn_decided(a, t);
-    if (is_too_late) {
+    const bool cannot_go_back = stands == TXN_ACTIVE && p.state.is_irrevocable;
+    if (cannot_go_back && !arg_present(c, PROCESS_CANCEL_OF_ROW))
+        return refuse(a, ASSENT_TXN_DECIDED, "the process has committed, and can no longer be cancelled");
+    if (is_too_late || cannot_go_back) {
         txn_flag(a, p.xid, t, TXN_OUTCOME_HEURISTIC,
                  bytes_of("the process has been cancelled by an outbox row, too late to roll back"));
     } else if (stands == TXN_ACTIVE) {

@@ -170,7 +170,7 @@ static void add_journal(struct story *s)
         process_load_entry(s->p, position, &entry);
         if (entry.kind == ENTRY_CALL)
             add_attempt(s, place, &entry, true);
-        else if (entry.outcome != ENTRY_OPEN)
+        else if (entry.outcome != ENTRY_OPEN && entry.kind != ENTRY_COMMIT)
             add_forward_event(s, (struct event){
                                      .wall_us = (int64_t)entry.at_ms * 1000,
                                      .name = entry.outcome == ENTRY_SIGNAL ? "SIGNALLED" : "TIMED_OUT",
@@ -199,7 +199,8 @@ static void add_undo(struct story *s, enum subject subject, uint32_t ordinal, ui
 static void add_signals(struct story *s)
 {
     struct process_signal signal;
-    for (uint32_t i = 0; i < s->p->state.signals; i++) {
+    for (uint32_t i = process_find_signal(s->p, 0); i < s->p->state.signals;
+         i = process_find_signal(s->p, i + 1)) {
         const uint32_t mark = store_mark_values(s->a->txn);
         process_load_signal(s->p, i, &signal);
         add_event(s, (struct event){.wall_us = MAX((int64_t)signal.at_ms * 1000, s->latest_us),

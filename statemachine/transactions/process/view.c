@@ -12,7 +12,7 @@ static constexpr size_t SHOWN_BYTES_MAX = 4 * 1024 * 1024;
 /* What an entry has beside its value. */
 static constexpr size_t ENTRY_BYTES_MAX = 256;
 
-static const char *const kind_names[] = {"call", "wait", "sleep"};
+static const char *const kind_names[] = {"call", "wait", "sleep", "commit"};
 
 /* An absent value is null, and one beyond the budget is left out. */
 static void write_value(struct codec_writer *out, struct assent_bytes value, size_t *budget)
@@ -28,8 +28,8 @@ static void write_value(struct codec_writer *out, struct assent_bytes value, siz
 static void write_entry(const struct process *p, uint32_t position, bool shows_xid, size_t *budget,
                         struct codec_writer *out)
 {
-    static const char *const outcomes[] = {"", "result", "failure", "signal", "timeout"};
-    static const uint32_t outcome_pairs[] = {0, 1, 2, 1, 0};
+    static const char *const outcomes[] = {"", "result", "failure", "signal", "timeout", "done"};
+    static const uint32_t outcome_pairs[] = {0, 1, 2, 1, 0, 0};
     struct process_entry entry;
     struct process_signal signal;
     const uint32_t mark = store_mark_values(p->store);
@@ -64,11 +64,12 @@ static void write_start(const struct process *p, struct codec_writer *out)
 {
     const struct txn_callback callback = txn_callback_load(p->store, p->xid);
     const struct process_start start = process_load_start(p);
+    const struct process_restart last = process_load_restart(p);
     codec_pair_text(out, "name", callback.name);
     codec_pair_uint(out, "version", start.version);
-    codec_pair_json(out, "input", callback.payload);
+    codec_pair_json(out, "input", last.input);
     codec_pair_json(out, "context", start.context);
-    codec_pair_uint(out, "startedMs", start.at_ms);
+    codec_pair_uint(out, "startedMs", last.at_ms);
 }
 
 /* Two pairs, from which a run derives the id of a call of one step. */
@@ -149,8 +150,19 @@ static void write_signal(const struct process *p, uint32_t ordinal, size_t *budg
 
 static bool has_current(const struct process *p)
 {
-    return p->state.phase == PROCESS_CALLING ||
+    return p->state.phase == PROCESS_CALLING || process_is_committing(p) ||
            (process_is_undecided(p) && (p->state.phase == PROCESS_WAITING || p->state.attempts > 0));
+}
+
+static void write_awaited_names(struct assent_bytes names, struct codec_writer *out)
+{
+    uint32_t n = 1;
+    for (size_t i = 0; i < names.size; i++)
+        n += names.base[i] == '\n';
+    codec_cstr(out, "names");
+    codec_list(out, n);
+    while (n-- > 0)
+        codec_text(out, bytes_take_to(&names, '\n'));
 }
 
 /* Between two attempts of a call, it shows the last one. */
@@ -158,13 +170,22 @@ static void write_current(struct apply *a, const struct process *p)
 {
     const struct process_state *s = &p->state;
     struct process_entry entry;
-    process_load_entry(p, s->length, &entry);
-    const bool is_call = entry.kind == ENTRY_CALL;
-    const int64_t next_us = is_call ? p->txn.whole_due_us : s->deadline_us;
     codec_cstr(a->out, "current");
-    codec_map(a->out, (is_call ? 4u : 2u) + (next_us != 0));
+    if (process_is_committing(p)) {
+        codec_map(a->out, 2);
+        codec_pair_cstr(a->out, "kind",
+                        s->must_restart || s->phase == PROCESS_RESTARTING ? "restart" : "commit");
+        codec_pair_cstr(a->out, "name", "");
+        return;
+    }
+    process_load_entry(p, s->length, &entry);
+    const bool is_call = entry.kind == ENTRY_CALL, has_names = !is_call && entry.data.size > 0;
+    const int64_t next_us = is_call ? p->txn.whole_due_us : s->deadline_us;
+    codec_map(a->out, (is_call ? 4u : 2u) + (next_us != 0) + has_names);
     codec_pair_cstr(a->out, "kind", kind_names[entry.kind]);
     codec_pair_text(a->out, "name", key_bytes(&entry.name));
+    if (has_names)
+        write_awaited_names(entry.data, a->out);
     if (is_call) {
         codec_pair_text(a->out, "xid", scoped_name(key_bytes(&entry.call), NULL));
         codec_pair_uint(a->out, "attempts", s->attempts);
@@ -225,12 +246,30 @@ static uint32_t write_declared_signals(const struct process *p, struct codec_wri
     return n;
 }
 
-static uint32_t find_awaited_position(const struct process *p)
+static struct store_key find_awaited_call(const struct process *p)
 {
     const struct process_state *s = &p->state;
+    const struct store_key handed = s->has_handed_steps ? process_load_handed(p) : (struct store_key){};
+    struct process_entry entry;
+    uint32_t position = process_has_positions(p) ? process_find_next_position(p) : s->ended_positions;
     if (s->phase == PROCESS_CALLING)
-        return s->length;
-    return s->passed_positions < s->length ? process_find_next_position(p) : s->ended_positions;
+        position = s->length;
+    else if (handed.size > 0 && s->awaited == process_hash_xid(key_bytes(&handed)))
+        return handed;
+    else if (s->phase == PROCESS_COMMITTING)
+        position = s->final_positions;
+    process_load_entry(p, position, &entry);
+    return entry.call;
+}
+
+bool process_awaits_signal(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name)
+{
+    struct process p;
+    struct process_entry entry;
+    if (!process_load(store, xid, &p) || p.state.phase != PROCESS_WAITING)
+        return false;
+    process_load_entry(&p, p.state.length, &entry);
+    return process_has_awaited_name(&entry, name);
 }
 
 struct process_wait process_find_wait(struct store_txn *store, const struct wall *wall, int64_t now_us,
@@ -241,16 +280,16 @@ struct process_wait process_find_wait(struct store_txn *store, const struct wall
     const struct process_state *s = &p.state;
     if (!process_load(store, xid, &p))
         return (struct process_wait){.kind = PROCESS_AWAITS_NOTHING};
-    struct process_wait wait = {.ready_us = s->ready_us, .positions = s->length, .signals = s->signals};
+    struct process_wait wait = {
+        .ready_us = s->ready_us, .positions = s->length, .signals = s->signals, .restarts = s->restarts};
     if (s->phase == PROCESS_WAITING) {
         process_load_entry(&p, s->length, &entry);
         wait.kind = entry.kind == ENTRY_WAIT ? PROCESS_AWAITS_SIGNAL : PROCESS_AWAITS_TIME;
         wait.name = entry.name;
         wait.until_us = s->is_date ? MAX(now_us + s->deadline_us - wall_of(wall, now_us), 1) : s->deadline_us;
     } else if (s->phase == PROCESS_CALLING || (s->awaited != 0 && !s->has_step_call)) {
-        process_load_entry(&p, find_awaited_position(&p), &entry);
         wait.kind = PROCESS_AWAITS_CALL;
-        wait.name = entry.call;
+        wait.name = find_awaited_call(&p);
     }
     return wait;
 }
@@ -268,6 +307,17 @@ static void write_reason(const struct txn *t, struct codec_writer *out)
     codec_pair_bool(out, "failed", has_failed);
 }
 
+/* Three pairs, and one more if it has taken over steps. */
+static void write_final_work(const struct process *p, struct assent_bytes handed, struct codec_writer *out)
+{
+    const struct process_state *s = &p->state;
+    codec_pair_uint(out, "restarts", s->restarts);
+    codec_pair_uint(out, "finalPositions", s->phase == PROCESS_COMMITTING ? s->length : s->final_positions);
+    codec_pair_bool(out, "cancellable", process_is_undecided(p) && !s->is_irrevocable);
+    if (handed.size > 0)
+        codec_pair_text(out, "takenXid", scoped_name(handed, nullptr));
+}
+
 int query_process(struct apply *a)
 {
     struct process p;
@@ -282,12 +332,14 @@ int query_process(struct apply *a)
     const bool has_result =
         (txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED) && !p.state.is_finished_by_operator;
     const uint64_t undone_ms = process_load_start(&p).undone_ms;
-    codec_map(out, 13 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
-                       has_result + has_current(&p) + (undone_ms > 0));
+    const struct store_key handed = process_load_handed(&p);
+    codec_map(out, 16 + txn_incarnation_pairs(t) + has_outcome + has_error + (has_reason ? 2 : 0) +
+                       has_result + has_current(&p) + (undone_ms > 0) + (handed.size > 0));
     codec_pair_text(out, "xid", scoped_name(p.xid, NULL));
     txn_show_incarnation(out, t);
     write_start(&p, out);
     write_round(&p, out);
+    write_final_work(&p, key_bytes(&handed), out);
     codec_pair_cstr(out, "status", txn_status_name(t->status));
     codec_pair_uint(out, "failures", t->failures);
     if (has_outcome)
@@ -307,8 +359,8 @@ int query_process(struct apply *a)
     for (uint32_t i = 0; i < p.state.length; i++)
         write_entry(&p, i, true, &budget, out);
     codec_cstr(out, "signals");
-    codec_list(out, p.state.signals);
-    for (uint32_t i = 0; i < p.state.signals; i++)
+    codec_list(out, process_count_signals(&p));
+    for (uint32_t i = process_find_signal(&p, 0); i < p.state.signals; i = process_find_signal(&p, i + 1))
         write_signal(&p, i, &budget, out);
     codec_cstr(out, "declaredSignals");
     codec_list(out, write_declared_signals(&p, nullptr));

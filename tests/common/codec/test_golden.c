@@ -97,6 +97,7 @@ static const struct {
     {COMMAND_TXN_DELEGATE,
      "{'xid':'x','branch':'b','queryUrl':'q','signingKey':'k','payload':[1],'timeoutMs':7}"},
     {COMMAND_TXN_DELEGATE, "{'xid':'x','branch':'b','queryUrl':'q','signingKey':'k','incarnation':'i'}"},
+    {COMMAND_TXN_DELEGATE, "{'xid':'x','branch':'b','queryUrl':'q','signingKey':'k','handOver':true}"},
     {COMMAND_PROCESS_START,
      "{'xid':'p','name':'n','businessType':'t','businessKey':'k','version':1,'url':'http://u','signingKey':'s',"
      "'owner':'o','traceparent':'tp','tracestate':'ts','application':'a','input':[1],'context':{},"
@@ -104,12 +105,13 @@ static const struct {
      "'mayHaveRun':true}"},
     {COMMAND_PROCESS_START,
      "{'xid':'p','name':'n','url':'http://u','signingKey':'s','signals':[{'name':'seen','harmless':true}]}"},
+    {COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'u','signingKey':'k','undoName':'f',"
+                            "'signals':[{'name':'s','undoName':'g','type':'T','shape':'object'}]}"},
+    {COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'u','signingKey':'k','undoName':'f','takes':'x'}"},
     {COMMAND_PROCESS_SIGNAL,
      "{'xid':'p','name':'n','value':1,'id':'i','hasUndo':true,'by':'ann','reason':'r','ofRow':'x'}"},
     {COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'n','harmless':true}"},
     {COMMAND_PROCESS_SIGNAL, "{'xid':'p','name':'n','state':'s'}"},
-    {COMMAND_PROCESS_START, "{'xid':'p','name':'n','url':'u','signingKey':'k','undoName':'f',"
-                            "'signals':[{'name':'s','undoName':'g','type':'T','shape':'object'}]}"},
     {COMMAND_PROCESS_CANCEL, "{'xid':'p','by':'ann','reason':'r','ofRow':'x'}"},
     {COMMAND_PROCESS_ADVANCE,
      "{'xid':'p','incarnation':'i','position':1,'committed':{'xid':'a','branch':'b','result':1},"
@@ -123,6 +125,8 @@ static const struct {
      "'failed':{'xid':'a','branch':'b','attempt':3,'stop':true},'wait':{'name':'n','harmless':true},"
      "'step':{'branch':'b','name':'f','step':'s','confirmUrl':'http://c','cancelUrl':'http://x',"
      "'signingKey':'k','payload':{},'keepResult':true,'callbackTimeoutMs':4,'timeoutMs':5,'retryMs':6}}"},
+    {COMMAND_PROCESS_ADVANCE, "{'xid':'p','position':1,'wait':{'any':[{'name':'n','hasUndo':true}]},"
+                              "'commit':{'cancellable':false},'restart':{'input':[1],'version':2}}"},
     {COMMAND_PROCESS_FAIL_CALL, "{'xid':'p','position':1,'by':'ann','reason':'r'}"},
     {COMMAND_PROCESS_DISCARD_SIGNAL, "{'xid':'p','position':1,'by':'ann','reason':'r'}"},
     {COMMAND_PROCESS_FINISH, "{'xid':'p','position':1,'by':'ann','reason':'r'}"},
@@ -356,6 +360,7 @@ static const struct {
     {QUERY_TXN_LIST, "{'waitingFor':'DELAY','step':'s','overdueMs':1}"},
     {QUERY_TXN_LIST, "{'text':'t'}"},
     {QUERY_TXN_LIST, "{'kind':'SAGA'}"},
+    {QUERY_TXN_LIST, "{'process':'n','signal':'s'}"},
     {QUERY_TXN_ACTIONS, "{'xid':'x','action':'skip','branch':'b'}"},
     {QUERY_TXN_ACTIONS, "{'xid':'x','action':'back','override':true}"},
     {QUERY_TXN_ACTIONS_MANY, "{'xids':['x','y']}"},

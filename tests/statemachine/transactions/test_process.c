@@ -1,13 +1,17 @@
 /* Processes.  The test takes the place of the service: it sends the operations of the process "p", and
  * reports its callbacks. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/commands/reported_work.h"
 #include "common/codec/conceal.h"
 #include "common/codec/level.h"
+#include "statemachine/shared/sm_private.h"
+#include "statemachine/shared/usage.h"
 #include "trees.h"
 
 #define KEY     "'signingKey':'0123456789abcdef0123456789abcdef'"
@@ -887,8 +891,9 @@ static void a_viewer_sees_no_data(void **state)
     for (int i = 0; i < 5; i++) {
         codec_writer_init(&query);
         codec_writer_init(&concealed);
-        const struct assent_bytes result = sm_query(
-            h->sm, sm_encode(&query, true, types[i / 2], &h->session, i % 2 == 0 ? "{'xid':'p'}" : "{'xid':'q'}"));
+        const struct assent_bytes result =
+            sm_query(h->sm, sm_encode(&query, true, types[i / 2], &h->session,
+                                      i % 2 == 0 ? "{'xid':'p'}" : "{'xid':'q'}"));
         assert_true(bytes_contain(result, "card 4111") && conceal_result(result, &concealed));
         assert_false(bytes_contain(codec_written(&concealed), "card 4111"));
         codec_writer_close(&concealed);
@@ -1056,7 +1061,312 @@ static void a_restore_puts_it_in_doubt(void **state)
     plans("q:callback");
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, sm_harness_teardown)
+/* ---- commits and restarts ---- */
+
+#define CONFIRM ",'confirmUrl':'http://s/c'"
+#define DAY_MS  (24 * HOUR_MS)
+
+static void an_undo_goes_back_only_to_the_last_commit(void **)
+{
+    make_call(0, "a", CONFIRM);
+    send_signal("paid", ",'value':1");
+    OK(advance(1, "'wait':{'name':'paid'}"));
+    OK(advance(2, "'commit':{}"));
+    shows("current.kind", "commit");
+    assert_int_equal(begin_call(2, "b", ""), ASSENT_CONFLICT);
+    sm_reincarnate(h);
+    succeed("a:confirm");
+    shows("journal.2.outcome", "done");
+    plans("p:callback");
+    make_call(3, "b", "");
+    OK(advance(4, "'end':{'failure':'no'}"));
+    succeed("b:cancel");
+    shows("status", "ROLLED_BACK");
+    assert_int_equal(sm_uint(h, "finalPositions"), 2);
+    stands(h, "a", "COMMITTED");
+}
+
+static void a_cancellation_waits_for_the_commit_before_it(void **)
+{
+    make_call(0, "a", CONFIRM);
+    make_call(1, "b", CONFIRM);
+    OK(advance(2, "'commit':{}"));
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"));
+    succeed("a:confirm");
+    succeed("b:confirm");
+    shows("status", "ROLLED_BACK");
+}
+
+static void after_an_irrevocable_commit_it_only_goes_forward(void **)
+{
+    make_call(0, "a", "");
+    OK(advance(1, "'commit':{'cancellable':false}"));
+    assert_string_equal(sm_text(h, "entry.kind"), "commit");
+    OK(advance(2, "'commit':{'cancellable':true}"));
+    make_call(3, "b", "");
+    OK(advance(4, "'end':{'failure':'no'}"));
+    assert_non_null(strstr(show("error"), "cannot go back: no"));
+    assert_int_equal(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"), ASSENT_TXN_DECIDED);
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p','ofRow':'r'}"));
+    OK(advance(4, "'end':{}"));
+    shows("status", "COMMITTED");
+    shows("outcome", "HEURISTIC");
+}
+
+/* What a run would get. */
+static struct run_names {
+    char incarnation[40], start[40];
+} find_run(void)
+{
+    struct sm_work_cursor cursor = {};
+    struct sm_work work;
+    struct run_names names;
+    (void)snprintf(names.start, sizeof names.start, "%s", show("startId"));
+    sm_work_begin(h->sm, &cursor);
+    do
+        assert_true(sm_work_next(h->sm, &cursor, INT64_MAX - 1, &work));
+    while (work.op != SM_OP_CALLBACK);
+    sm_work_load(h->sm, &cursor, &work);
+    (void)incarnation_write(names.incarnation, work.incarnation);
+    sm_work_end(h->sm, &cursor);
+    return names;
+}
+
+static int advance_as(const struct run_names *names, unsigned position, const char *operation)
+{
+    return run(COMMAND_PROCESS_ADVANCE, "{'xid':'p','incarnation':'%s','position':%u,%s}", names->incarnation,
+               position, operation);
+}
+
+static void a_restart_fences_earlier_runs_and_keeps_signals(void **)
+{
+    const struct run_names first = find_run();
+    make_call(0, "a", CONFIRM);
+    send_signal("paid", ",'value':1,'id':'one'");
+    send_signal("paid", ",'value':2,'id':'two'");
+    OK(advance(1, "'wait':{'name':'paid'}"));
+    OK(advance(2, "'restart':{'input':[8],'version':3}"));
+    shows("current.kind", "restart");
+    succeed("a:confirm");
+    shows("input", "[8]");
+    assert_int_equal(sm_uint(h, "version"), 3);
+    shows("signals.0.id", "two");
+    const struct run_names second = find_run();
+    assert_string_not_equal(first.start, second.start);
+    assert_int_equal(advance_as(&first, 0, "'wait':{'timeoutMs':0}"), ASSENT_TXN_NOT_FOUND);
+    assert_int_equal(advance(0, "'wait':{'timeoutMs':0}"), ASSENT_TXN_NOT_FOUND);
+    assert_string_equal(send_signal("paid", ",'value':1,'id':'one'"), "REPEATED");
+    OK(start("p", "trip", ""));
+    OK(advance_as(&second, 0, "'end':{'failure':'no'}"));
+    undo("2");
+    shows("status", "ROLLED_BACK");
+}
+
+static void a_full_journal_can_restart(void **)
+{
+    for (unsigned i = 0; i < 1000; i++)
+        OK(advance(i, "'wait':{'timeoutMs':0}"));
+    assert_int_equal(advance(1000, "'commit':{}"), ASSENT_INVALID);
+    OK(advance(1000, "'restart':{}"));
+    for (int i = 0; i < 100 && find_planned().name[0] == 0; i++)
+        pass_time(1);
+    const struct run_names names = find_run();
+    OK(advance_as(&names, 0, "'end':{}"));
+    shows("status", "COMMITTED");
+}
+
+static void a_restart_leaves_a_failing_compensation_to_go_on(void **)
+{
+    OK(begin_call(0, "a", ""));
+    add_step("a", "");
+    OK(fail_call(0, "a", ",'refused':true,'failedBranch':'s'"));
+    respond("a:cancel", SM_OUTCOME_ERROR, ",'error':'HTTP 500'");
+    OK(advance(1, "'restart':{}"));
+    const struct run_names names = find_run();
+    OK(advance_as(&names, 0, "'wait':{'name':'paid'}"));
+    succeed("a:cancel");
+    stands(h, "a", "ROLLED_BACK");
+}
+
+static int64_t find_horizon_ms(void)
+{
+    return sm_find_horizon(h->sm).age_us / 1000;
+}
+
+static void rows_are_pruned_only_behind_a_restart_and_its_confirms(void **)
+{
+    make_call(0, "a", CONFIRM);
+    pass_time(100 * DAY_MS);
+    OK(advance(1, "'restart':{}"));
+    assert_true(find_horizon_ms() >= 100 * DAY_MS);
+    succeed("a:confirm");
+    pass_time(30 * DAY_MS);
+    pass_time(1000);
+    assert_true(find_horizon_ms() < 30 * DAY_MS);
+    send_signal("paid", ",'value':1");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'p'}"));
+    pass_time(40 * DAY_MS);
+    assert_in_range(find_horizon_ms(), 40 * DAY_MS, 41 * DAY_MS); /* for the row of the undo */
+    undo("1");
+}
+
+struct cost {
+    uint64_t bytes;
+    int64_t fastest_ns; /* of a period, since other work on the machine only adds time */
+};
+
+/* Each period has a signal with an id, a call with a step, and a day. */
+static struct cost restart_periods(unsigned from, unsigned to)
+{
+    struct cost cost = {.fastest_ns = INT64_MAX};
+    for (unsigned i = from; i < to; i++) {
+        struct timespec begin, end;
+        char text[256];
+        (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &begin);
+        const struct run_names names = find_run();
+        (void)snprintf(text, sizeof text, ",'id':'%05u'", i);
+        send_signal("paid", text);
+        OK(advance_as(&names, 0, "'wait':{'name':'paid'}"));
+        (void)snprintf(text, sizeof text,
+                       "'call':{'name':'f','xid':'c%05u','branch':'row','queryUrl':'http://s/q'," KEY "}", i);
+        OK(advance_as(&names, 1, text));
+        (void)snprintf(text, sizeof text, "c%05u", i);
+        add_step(text, "");
+        (void)snprintf(text, sizeof text, "'committed':{'xid':'c%05u','branch':'row'},'restart':{}", i);
+        OK(advance_as(&names, 2, text));
+        pass_time(DAY_MS);
+        (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &end);
+        const int64_t ns = (end.tv_sec - begin.tv_sec) * 1'000'000'000 + end.tv_nsec - begin.tv_nsec;
+        cost.fastest_ns = ns < cost.fastest_ns ? ns : cost.fastest_ns;
+    }
+    cost.bytes = usage_get(sm_read(h->sm), bytes_of(""), h->now_us).held[USAGE_BYTES];
+    return cost;
+}
+
+static void ten_thousand_restarts_cost_no_more_than_the_first(void **)
+{
+    const struct cost first = restart_periods(0, 100);
+    (void)restart_periods(100, 9900);
+    const struct cost last = restart_periods(9900, 10'000);
+    print_message("first: %" PRIu64 " bytes, %" PRId64 " ns; last: %" PRIu64 " bytes, %" PRId64 " ns\n",
+                  first.bytes, first.fastest_ns, last.bytes, last.fastest_ns);
+    assert_true(last.bytes <= first.bytes);
+    assert_true(last.fastest_ns < 3 * first.fastest_ns);
+}
+
+static void a_wait_takes_the_oldest_of_several_signals(void **)
+{
+    const char *any = "'wait':{'any':[{'name':'paid'},{'name':'lost','harmless':true}]}";
+    OK(advance(0, "'wait':{'name':'paid'}"));
+    OK(advance(0, any));
+    shows("current.names.1", "lost");
+    assert_int_equal(advance(0, "'wait':{'any':[{'name':'lost'}]}"), ASSENT_INVALID);
+    assert_int_equal(advance(0, "'wait':{'any':[]}"), ASSENT_INVALID);
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'process':'trip','signal':'lost'}"));
+    assert_string_equal(sm_text(h, "transactions.0.xid"), "p");
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'signal':'approved'}"));
+    assert_int_equal(sm_count(h, "transactions"), 0);
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'process':'other'}"));
+    assert_int_equal(sm_count(h, "transactions"), 0);
+    send_signal("lost", "");
+    shows("journal.0.name", "lost");
+    send_signal("lost", "");
+    send_signal("paid", "");
+    OK(advance(1, any));
+    assert_string_equal(sm_text(h, "entry.name"), "lost");
+    OK(advance(2, any));
+    assert_string_equal(sm_text(h, "entry.name"), "paid");
+}
+
+/* ---- the steps of the starting transaction ---- */
+
+static void hand_over(const char *xid)
+{
+    begun(h, xid, "", "");
+    add_step(xid, CONFIRM);
+    OK(run(COMMAND_TXN_DELEGATE,
+           "{'xid':'%s','branch':'row','queryUrl':'http://s/q'," KEY ",'handOver':true}", xid));
+    pass_time(1);
+}
+
+static int start_from(const char *xid, const char *input)
+{
+    return run(COMMAND_PROCESS_START,
+               "{'xid':'q','name':'n','url':'http://s/p'," KEY
+               ",'hasUndo':true,'input':%s,'ofRow':'db','rowCreatedUs':%d,'takes':'%s'}",
+               input, xid[0], xid);
+}
+
+static int set_up_without_process(void **state)
+{
+    const int rv = sm_harness_setup(state);
+    h = *state;
+    h->walled = true;
+    begin_incarnation(1);
+    return rv;
+}
+
+static void handed_steps_wait_for_the_start_and_are_undone_with_it(void **)
+{
+    hand_over("t");
+    OK(run(COMMAND_TXN_CONCLUDE, "{'xid':'t','branch':'row','committed':true}"));
+    pass_time(HOUR_MS);
+    stands(h, "t", "PREPARING");
+    assert_int_equal(run(COMMAND_TXN_ROLLBACK, "{'xid':'t','callerBranch':'row'}"), ASSENT_TXN_DECIDED);
+    plans("");
+    OK(start_from("t", "1"));
+    OK(start_from("t", "1"));
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'q'}"));
+    succeed("t:cancel");
+    succeed("q:compensate");
+    OK(run(COMMAND_TXN_CONCLUDE, "{'xid':'t','branch':'row','committed':true}"));
+    OK(sm_ask(h, QUERY_PROCESS, "{'xid':'q'}"));
+    assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
+    assert_string_equal(sm_text(h, "outcome"), "");
+}
+
+static void the_row_of_the_start_proves_the_commit_of_handed_steps(void **)
+{
+    hand_over("t");
+    OK(start_from("t", "1"));
+    OK(run(COMMAND_PROCESS_ADVANCE, "{'xid':'q','position':0,'commit':{}}"));
+    succeed("t:confirm");
+    OK(run(COMMAND_PROCESS_CANCEL, "{'xid':'q'}"));
+    stands(h, "q", "ROLLED_BACK");
+    stands(h, "t", "COMMITTED");
+}
+
+static void a_start_that_creates_nothing_flags_its_steps(void **)
+{
+    hand_over("t");
+    OK(start_from("t", "1"));
+    OK(run(COMMAND_PROCESS_ADVANCE, "{'xid':'q','position':0,'wait':{}}"));
+    hand_over("u");
+    succeed("u:query");
+    assert_int_equal(start_from("u", "2"), ASSENT_EXISTS);
+    succeed("u:confirm");
+    hand_over("v");
+    OK(start_from("v", "1"));
+    succeed("v:confirm");
+    OK(sm_ask(h, QUERY_TXN_LIST, "{'outcome':'HEURISTIC'}"));
+    assert_int_equal(sm_count(h, "transactions"), 2);
+    OK(act("q", "force", ""));
+    stands(h, "t", "STOPPED");
+}
+
+static void steps_that_an_operator_has_undone_flag_the_process(void **)
+{
+    hand_over("t");
+    succeed("t:query");
+    OK(act("t", "back", ""));
+    succeed("t:cancel");
+    assert_int_equal(start("q", "n", ",'takes':'t'"), ASSENT_INVALID);
+    OK(start_from("t", "1"));
+    assert_string_equal(sm_text(h, "outcome"), "HEURISTIC");
+}
+
+#define TEST_ALONE(name) cmocka_unit_test_setup_teardown(name, set_up_without_process, sm_harness_teardown)
+#define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up, sm_harness_teardown)
 
 int main(void)
 {
@@ -1105,6 +1415,19 @@ int main(void)
         TEST(a_viewer_sees_no_reason_of_a_cancellation_and_no_id_of_a_signal),
         TEST(a_stopped_call_is_a_failure),
         TEST(a_restore_puts_it_in_doubt),
+        TEST(an_undo_goes_back_only_to_the_last_commit),
+        TEST(a_cancellation_waits_for_the_commit_before_it),
+        TEST(after_an_irrevocable_commit_it_only_goes_forward),
+        TEST(a_restart_fences_earlier_runs_and_keeps_signals),
+        TEST(a_full_journal_can_restart),
+        TEST(a_restart_leaves_a_failing_compensation_to_go_on),
+        TEST(rows_are_pruned_only_behind_a_restart_and_its_confirms),
+        TEST(ten_thousand_restarts_cost_no_more_than_the_first),
+        TEST(a_wait_takes_the_oldest_of_several_signals),
+        TEST_ALONE(handed_steps_wait_for_the_start_and_are_undone_with_it),
+        TEST_ALONE(the_row_of_the_start_proves_the_commit_of_handed_steps),
+        TEST_ALONE(a_start_that_creates_nothing_flags_its_steps),
+        TEST_ALONE(steps_that_an_operator_has_undone_flag_the_process),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
