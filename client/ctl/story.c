@@ -155,6 +155,8 @@ static void add_process_event(struct story *s, struct piece row)
         {"wait", "SIGNALLED", "the wait for ", "got its signal"},
         {"wait", "TIMED_OUT", "the wait for ", "timed out"},
         {"sleep", "TIMED_OUT", "a sleep", "has ended"},
+        {"commit", "DONE", "a commit", "has made the work so far final"},
+        {"restart", "DONE", "a restart", "has made the earlier work final, whose events are not kept"},
         {"signal", "ARRIVED", "the signal ", "arrived"},
         {"signal", "UNDONE", "the signal ", "was undone"},
         {"start", "UNDONE", "the start", "was undone"},
@@ -164,7 +166,8 @@ static void add_process_event(struct story *s, struct piece row)
     const json_int_t attempts = read_number(s->texts, row, "attempts");
     char subject[2 * ASSENT_NAME_BYTES_MAX + 16], phrase[ASSENT_NAME_BYTES_MAX + 96];
     if (strcmp(kind, "step") == 0) {
-        (void)snprintf(subject, sizeof subject, "%s > %s", name, read_text(s->texts, row, "step"));
+        (void)snprintf(subject, sizeof subject, "%s > %s", name[0] != '\0' ? name : "taken over",
+                       read_text(s->texts, row, "step"));
         add_step_event(s, row, subject, row);
         return;
     }

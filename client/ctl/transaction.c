@@ -201,7 +201,7 @@ static void show_branches(struct piece txn, const json_t *report)
 
 static void show_open_position(struct piece open)
 {
-    static const char *const names[] = {"kind", "name", "xid", "attempts"};
+    static const char *const names[] = {"kind", "name", "names", "xid", "attempts"};
     static const char *const times[][2] = {{"untilMs", "until"}, {"nextAttemptMs", "next attempt"}};
     constexpr int width = sizeof "next attempt" - 1;
     if (open.size > 0)
@@ -224,6 +224,16 @@ static void show_process(struct piece process)
 {
     static const char *const of_journal[] = {"kind", "name", "outcome", "xid", "value", NULL};
     static const char *const of_signals[] = {"name", "state", "value", NULL};
+    static const char *const facts[] = {"restarts", "finalPositions", "takenXid"};
+    bool has_title = false;
+    for (size_t i = 0; i < sizeof facts / sizeof facts[0]; i++) {
+        if (is_empty(piece_member(process, facts[i])))
+            continue;
+        if (!has_title)
+            (void)puts("\nprocess");
+        has_title = true;
+        show_field(facts[i], sizeof "finalPositions" - 1, piece_member(process, facts[i]));
+    }
     show_table("journal", piece_member(process, "journal"), of_journal);
     show_table("signals", piece_member(process, "signals"), of_signals);
     show_open_position(piece_member(process, "current"));

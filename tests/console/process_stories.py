@@ -34,6 +34,13 @@ class Order(Participant):
             return 500, b"the bank is closed", {}
         return 200, b'{"step":"done"}', {"Assent-Work": "undone"}
 
+    def start_by_row(self, pg: Postgres, **more: str) -> None:
+        self.w.api("PUT", "/resource/shop", pg.resource)
+        self.w.until("the table exists", lambda: self.w.api("POST", "/resource/shop/outbox/create", {}))
+        pg.execute("insert into assent_outbox (xid, url, ordering_key, payload) values "
+                   f"('row-1', 'process:start', 'process:order', '{json.dumps({**self.start, **more})}')")
+        self.w.until("the row is read", self.read)
+
     def read(self) -> Any:
         return self.w.api("GET", "/process/order")
 
@@ -76,11 +83,7 @@ def list_failed_attempt(*steps: str) -> list[str]:
 
 def each_attempt_of_a_process_from_an_outbox_row_is_told(w: World) -> None:
     with Postgres() as pg, Order(w) as order, use_narrow_node(w):
-        w.api("PUT", "/resource/shop", pg.resource)
-        w.until("the table exists", lambda: w.api("POST", "/resource/shop/outbox/create", {}))
-        pg.execute("insert into assent_outbox (xid, url, ordering_key, payload) values "
-                   f"('row-1', 'process:start', 'process:order', '{json.dumps(order.start)}')")
-        w.until("the row is read", order.read)
+        order.start_by_row(pg)
         for _ in range(6):
             order.fail_call(0, "ship", "charge", "label")
         order.make_call(0, "ship", "charge", "label")
@@ -232,6 +235,34 @@ def the_review_of_a_restored_process_covers_its_calls(w: World) -> None:
         assert not w.api("GET", "/transactions?outcome=UNVERIFIED")["transactions"]
 
 
+def commits_restarts_and_taken_steps_are_shown(w: World) -> None:
+    with Postgres() as pg, Order(w) as order, use_narrow_node(w):
+        cart = {"xid": "cart", "signingKey": KEY}
+        w.api("POST", "/transaction/begin", {"xid": "cart"})
+        w.api("POST", "/transaction/step", {**cart, "branch": "b", "step": "reserve", "cancelUrl": f"{order.url}/release",
+                                            "confirmUrl": f"{order.url}/confirm"})
+        w.api("POST", "/transaction/delegate", {**cart, "branch": "row", "queryUrl": f"{order.url}/query", "handOver": True})
+        order.start_by_row(pg, takes="cart")
+        order.make_call(0, "pay", "charge")
+        order.advance(1, commit={})
+        w.until("it waits", lambda: order.advance(2, wait={"any": [{"name": "paid"}, {"name": "approval"}]}))
+        for chinese in use_each_language(w, PAGE, "process-commit"):
+            w.text(".note.process", "paid / approval")
+            w.text(".story", "此前的工作生效" if chinese else "final")
+        assert read_story(w) == ["Taken over › reserve ran", "pay › charge ran", "Call pay has returned",
+                                 "Taken over › reserve was confirmed", "Commit has made the work so far final"], read_story(w)
+        assert "taken over > reserve was confirmed" in order.show() and "finalPositions" in order.show()
+        open_action(w, "back")
+        w.text("dialog .final", "is final, and stays")
+        assert not w.find("dialog .stays")
+        w.api("POST", "/process/signal", {"xid": "order", "name": "paid"})
+        order.advance(3, restart={"input": 2})
+        for chinese in use_each_language(w, PAGE, "process-restart"):
+            w.text(".story", "第 1 次" if chinese else "Restart number 1")
+        assert "a restart has made the earlier work final" in order.show()
+
+
 TESTS = [each_attempt_of_a_process_from_an_outbox_row_is_told, a_cancellation_tells_the_open_call_and_what_stays,
          a_signal_needs_its_type_and_the_state_that_was_shown, failing_undos_are_shown_and_named,
-         a_stopped_process_says_why_and_offers_its_exits, the_review_of_a_restored_process_covers_its_calls]
+         a_stopped_process_says_why_and_offers_its_exits, the_review_of_a_restored_process_covers_its_calls,
+         commits_restarts_and_taken_steps_are_shown]

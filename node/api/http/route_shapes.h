@@ -469,10 +469,10 @@ SHAPE(process_signal, "ReceivedSignal", TEXT("name"), TEXT("id"), MAYBE(JSON, "v
 SHAPE(declared_signal, "DeclaredSignal", TEXT("name"), TEXT("type"), WORD_IF("shape", WORDS_SHAPE),
       TEXT("undoName"));
 SHAPE(process_event, "ProcessEvent", TIME("timeUs"), INT("rank"),
-      WORD("kind", ENTRY_KINDS " step signal start"),
+      WORD("kind", ENTRY_KINDS " restart step signal start"),
       TEXT("event"), TEXT("name"), MAYBE(UINT, "position"), MAYBE(TEXT, "xid"), MAYBE(UINT, "attempts"),
       MAYBE(TEXT, "message"), MAYBE(BOOL, "isOneStep"), MAYBE(TEXT, "step"), MAYBE(JSON, "payload"),
-      MAYBE(TEXT, "branch"), MAYBE(TEXT, "failure"), MAYBE(TEXT, "undoName"));
+      MAYBE(TEXT, "branch"), MAYBE(TEXT, "failure"), MAYBE(TEXT, "undoName"), MAYBE(UINT, "restarts"));
 SHAPE(process_story, "ProcessStory", LIST("events", process_event), BOOL("stepsOmitted"), NEXT);
 SHAPE(process, "Process", TEXT("xid"), MAYBE(TEXT, "incarnation"), TEXT("name"), UINT("version"),
       JSON("input"), JSON("context"), UINT("startedMs"), TEXT("startId"), UINT("round"),

@@ -103,6 +103,7 @@ export const drawWarning = (tx, { outcome, warning }) =>
 function drawPreview(tx, preview) {
     if (!preview.hasEffect)
         return [h("div", { class: "note warn idle" }, t("act.retry.nothing")), drawWaits(tx, tx.waits)];
+    const goesBack = ["back", "rollback"].includes(preview.action);
     const mayUndo = tx.report.actions.some((/** @type {any} */ a) => a.action === "back");
     return [
         drawCalls(tx, preview),
@@ -110,7 +111,8 @@ function drawPreview(tx, preview) {
         preview.action === "force" &&
             mayUndo &&
             h("p", null, t("act.force.instead", { act: t(nameAction({ ...tx, ...preview }, "back")) })),
-        ["back", "rollback"].includes(preview.action) &&
+        goesBack && tx.hasFinalWork && h("div", { class: "note warn final" }, t("process.final")),
+        goesBack &&
             tx.localCalls?.length > 0 &&
             h("div", { class: "note warn stays" }, t("process.stays", { names: tx.localCalls.join(", ") })),
         preview.checksEvidence && h("p", { class: "soft small" }, t("act.evidence")),

@@ -11,7 +11,7 @@ import { t } from "./text.js";
  * How an event of a call or a wait looks: as this event of a step does.
  * @type {Record<string, string>}
  */
-const LOOKS = { RETURNED: "RAN", SIGNALLED: "RAN" };
+const LOOKS = { RETURNED: "RAN", SIGNALLED: "RAN", DONE: "RAN" };
 
 /** @param {unknown} error */
 function ignoreAbsence(error) {
@@ -59,8 +59,10 @@ export async function readProcess(tx) {
  * The names of the calls that have committed a local transaction, which no rollback undoes.
  * @param {any} process
  */
-export function listLocalCalls({ events }) {
-    const calls = events.filter((/** @type {any} */ e) => e.event === "RETURNED" && !e.isOneStep);
+export function listLocalCalls({ events, finalPositions }) {
+    const calls = events.filter(
+        (/** @type {any} */ e) => e.event === "RETURNED" && !e.isOneStep && e.position >= finalPositions,
+    );
     return [...new Set(calls.map((/** @type {any} */ e) => e.name))];
 }
 
@@ -72,7 +74,7 @@ const describePosition = (entry) =>
     h(
         "span",
         { class: "wrap" },
-        h("b", null, t(`process.${entry.kind}`, { name: entry.name })),
+        h("b", null, t(`process.${entry.kind}`, { name: entry.names?.join(" / ") ?? entry.name })),
         " ",
         t(`process.${nameEnd(entry)}`),
     );
@@ -90,11 +92,16 @@ const drawNext = ({ untilMs, attempts, nextAttemptMs }) => [
 /** @param {any} e of the story */
 function describeEvent(e) {
     if (e.kind === "step")
-        return [h("span", { class: "soft" }, `${e.name} › `), h("b", null, e.step), " ", t(`story.${e.event}`)];
+        return [
+            h("span", { class: "soft" }, `${e.name || t("process.taken")} › `),
+            h("b", null, e.step),
+            " ",
+            t(`story.${e.event}`),
+        ];
     return [
         h("b", null, t(`process.${e.kind}`, { name: e.name })),
         " ",
-        t(`process.event.${e.event}`),
+        e.event === "DONE" ? t(`process.${e.kind}.done`, { n: e.restarts }) : t(`process.event.${e.event}`),
         e.attempts > 1 && ` (${t("process.attempts", { n: e.attempts })})`,
         e.event === "UNDONE" && e.undoName && ` (${e.undoName})`,
     ];
@@ -153,7 +160,7 @@ function drawExit(tx, exit, position, name, done) {
 function drawExits(tx, { journal, current }, done) {
     const last = journal.at(-1);
     const isStuck = tx.failures > 0 || tx.status === "SUSPENDED";
-    if (tx.outcome === "IN_DOUBT") return false;
+    if (tx.outcome === "IN_DOUBT" || ["commit", "restart"].includes(current?.kind)) return false;
     if (current?.kind === "call") return isStuck && drawExit(tx, "fail-call", journal.length, current.name, done);
     const hasStoppedAtSignal = tx.failures > 0 && !current && last?.outcome === "signal";
     return [
@@ -281,8 +288,12 @@ export const drawProcess = (tx, process) => [
             facts([
                 [t("db.name"), process.name],
                 [t("process.version"), process.version],
+                [t("process.restarts"), process.restarts > 0 && process.restarts],
+                [t("process.cancellable"), tx.stands === "ACTIVE" && !process.cancellable && t("process.cancellable.no")],
+                [t("process.taken"), process.takenXid && h("a", { href: linkTo(process.takenXid) }, process.takenXid)],
                 ["URL", drawUrl(tx.callbackUrl)],
             ]),
+            drawCallSteps(process.events, process.takenXid),
             drawValue(t("workflow.data"), process.input),
             drawValue(t("result"), process.result),
         ),

@@ -331,6 +331,7 @@ export function transaction(_, xid) {
             fresh.waits = [...(await readWaits([{ ...fresh, namespace: session.namespace }])).values()].flat();
             process = fresh.process ? await readProcess(fresh) : null; /* not older than the report's `state` */
             fresh.localCalls = process ? listLocalCalls(process) : [];
+            fresh.hasFinalWork = process?.finalPositions > 0 || process?.restarts > 0;
             if (closed) return;
             markers = removeMarkers(fresh);
             tx = fresh;

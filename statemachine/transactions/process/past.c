@@ -41,7 +41,7 @@ static void review_call(struct apply *a, const struct process *p, const struct p
 {
     struct txn call;
     const struct assent_bytes xid = key_bytes(&entry->call);
-    if (entry->kind == ENTRY_CALL && txn_load(a->txn, xid, &call) && bytes_equal(call.parent, p->xid) &&
+    if (xid.size > 0 && txn_load(a->txn, xid, &call) && bytes_equal(call.parent, p->xid) &&
         (doubt_outcomes(DOUBT_REVIEWED) & 1u << call.outcome) != 0)
         (void)doubt_settle(a, xid, &call, DOUBT_REVIEWED, bytes_of(""));
 }
@@ -52,6 +52,7 @@ void process_review_calls(struct apply *a, struct assent_bytes xid, const struct
     struct process_attempt attempt;
     if (a->level < LEVEL_PROCESS_STORIES || !process_load(a->txn, xid, &p))
         return;
+    review_call(a, &p, &(struct process_entry){.call = process_load_handed(&p)});
     for (uint32_t i = 0; i < p.state.past_attempts; i++) {
         process_load_attempt(&p, i, &attempt);
         review_call(a, &p, &attempt.entry);

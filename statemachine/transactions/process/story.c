@@ -14,11 +14,11 @@
 static constexpr uint32_t BRANCHES_MAX = 50'000;
 static constexpr size_t PAYLOAD_BYTES_MAX = 1024 * 1024;
 
-enum subject { OF_ATTEMPT, OF_STEP, OF_WAIT, OF_SIGNAL, OF_START };
+enum subject { OF_ATTEMPT, OF_STEP, OF_WAIT, OF_SIGNAL, OF_START, OF_COMMIT, OF_RESTART };
 
-/* Where an attempt is stored: at a position of the journal, or among the past ones. */
+/* Where an attempt is stored.  The transaction whose steps the start has taken counts as one. */
 struct place {
-    bool is_past;
+    enum { IN_JOURNAL, IN_PAST, IN_START } rows;
     uint32_t number;
 };
 
@@ -38,18 +38,22 @@ struct story {
     struct event *events;
     size_t n, capacity;
     int64_t latest_us; /* of the events that lead forward */
+    int64_t confirmed_us; /* of the latest confirmation */
     uint32_t branches;
     size_t payload_bytes;
 };
 
 static void load_attempt(const struct process *p, struct place place, struct process_attempt *attempt)
 {
-    if (place.is_past) {
+    if (place.rows == IN_PAST) {
         process_load_attempt(p, place.number, attempt);
         return;
     }
     *attempt = (struct process_attempt){.position = place.number, .count = 1};
-    process_load_entry(p, place.number, &attempt->entry);
+    if (place.rows == IN_START)
+        attempt->entry.call = process_load_handed(p);
+    else
+        process_load_entry(p, place.number, &attempt->entry);
 }
 
 /* ---- collecting ---- */
@@ -61,8 +65,7 @@ static void add_event(struct story *s, struct event event)
         s->events = reallocarray(s->events, s->capacity, sizeof *s->events);
         assert(s->events != nullptr);
     }
-    const bool goes_back =
-        event.rank > 0 && txn_stands(&s->p->txn) != TXN_COMMITTING && txn_stands(&s->p->txn) != TXN_COMMITTED;
+    const bool goes_back = event.rank > 0 && strcmp(event.name, "CONFIRMED") != 0;
     event.order = goes_back ? -(int64_t)s->n : (int64_t)s->n;
     s->events[s->n++] = event;
 }
@@ -99,6 +102,8 @@ static void add_step(struct story *s, struct place place, const struct process_e
             continue;
         if (entry->is_refused && strcmp(event.name, "FAILED") == 0)
             event.name = "REFUSED";
+        if (strcmp(event.name, "CONFIRMED") == 0)
+            s->confirmed_us = MAX(s->confirmed_us, event.wall_us);
         if (i == STORY_END)
             add_event(s, event);
         else
@@ -114,6 +119,8 @@ static void add_attempt(struct story *s, struct place place, const struct proces
     const bool exists = shows_steps && txn_load(s->a->txn, key_bytes(&entry->call), &call);
     for (uint32_t i = 0; exists && !call.shrunk && i < call.branches && s->branches++ < BRANCHES_MAX; i++)
         add_step(s, place, entry, &call, i);
+    if (place.rows == IN_START)
+        return;
     const bool goes_back =
         exists && (txn_stands(&call) == TXN_ROLLING_BACK || txn_stands(&call) == TXN_ROLLED_BACK);
     struct event event = {.wall_us = (int64_t)entry->at_ms * 1000, .subject = OF_ATTEMPT, .place = place};
@@ -154,9 +161,40 @@ static void add_past_attempts(struct story *s, uint32_t position, uint32_t *numb
         if (past.position > position)
             return;
         const struct store_key next = find_next_xid(s->p, *number, past.position);
-        add_attempt(s, (struct place){true, *number}, &past.entry,
+        add_attempt(s, (struct place){IN_PAST, *number}, &past.entry,
                     !bytes_equal(key_bytes(&next), key_bytes(&past.entry.call)));
     }
+}
+
+/* It follows the confirmations that it has waited for. */
+static void add_commit(struct story *s, enum subject subject, struct place place, uint64_t at_ms)
+{
+    const int64_t wall_us = (int64_t)at_ms * 1000;
+    const bool shares_ms = s->confirmed_us / 1000 == wall_us / 1000;
+    add_forward_event(s, (struct event){.wall_us = shares_ms ? s->confirmed_us + 1 : wall_us,
+                                        .name = "DONE",
+                                        .subject = subject,
+                                        .place = place});
+}
+
+/* Its steps have run before the process began. */
+static void add_taken_steps(struct story *s)
+{
+    struct process_attempt taken;
+    const struct place place = {.rows = IN_START};
+    const int64_t created_us = s->latest_us;
+    load_attempt(s->p, place, &taken);
+    s->latest_us = 0;
+    if (taken.entry.call.size > 0)
+        add_attempt(s, place, &taken.entry, true);
+    s->latest_us = created_us;
+}
+
+static void add_last_restart(struct story *s)
+{
+    const struct process_state *state = &s->p->state;
+    if (state->restarts > 0 && !state->must_restart && state->phase != PROCESS_RESTARTING)
+        add_commit(s, OF_RESTART, (struct place){}, process_load_restart(s->p).at_ms);
 }
 
 static void add_journal(struct story *s)
@@ -165,12 +203,14 @@ static void add_journal(struct story *s)
     struct process_entry entry;
     for (uint32_t position = 0, past = 0; position < state->length + (state->attempts > 0); position++) {
         const uint32_t mark = store_mark_values(s->a->txn);
-        const struct place place = {false, position};
+        const struct place place = {IN_JOURNAL, position};
         add_past_attempts(s, position, &past);
         process_load_entry(s->p, position, &entry);
         if (entry.kind == ENTRY_CALL)
             add_attempt(s, place, &entry, true);
-        else if (entry.outcome != ENTRY_OPEN && entry.kind != ENTRY_COMMIT)
+        else if (entry.kind == ENTRY_COMMIT)
+            add_commit(s, OF_COMMIT, place, entry.at_ms);
+        else if (entry.outcome != ENTRY_OPEN)
             add_forward_event(s, (struct event){
                                      .wall_us = (int64_t)entry.at_ms * 1000,
                                      .name = entry.outcome == ENTRY_SIGNAL ? "SIGNALLED" : "TIMED_OUT",
@@ -298,14 +338,20 @@ static void write_event(struct story *s, const struct event *event)
         codec_pair_text(s->a->out, "undoName", process_load_label(s->p, name).undo_name);
         return;
     }
+    if (event->subject == OF_RESTART) {
+        begin_event(s, event, "restart", bytes_of(""), 1);
+        codec_pair_uint(s->a->out, "restarts", s->p->state.restarts);
+        return;
+    }
     load_attempt(s->p, event->place, &attempt);
     if (event->subject == OF_STEP) {
         write_step(s, event, &attempt);
     } else if (event->subject == OF_ATTEMPT) {
         write_attempt(s, event, &attempt);
     } else {
-        begin_event(s, event, attempt.entry.kind == ENTRY_WAIT ? "wait" : "sleep",
-                    key_bytes(&attempt.entry.name), 1);
+        const char *kind = attempt.entry.kind == ENTRY_WAIT ? "wait" : "sleep";
+        begin_event(s, event, event->subject == OF_COMMIT ? "commit" : kind, key_bytes(&attempt.entry.name),
+                    1);
         codec_pair_uint(s->a->out, "position", attempt.position);
     }
 }
@@ -363,6 +409,8 @@ int query_process_story(struct apply *a)
     struct story s = {.a = a, .p = &p, .latest_us = wall_of(a->wall, p.txn.created_us)};
     add_undo(&s, OF_START, 0, process_load_start(&p).undone_ms);
     add_signals(&s);
+    add_taken_steps(&s);
+    add_last_restart(&s);
     add_journal(&s);
     if (s.n > 0)
         qsort(s.events, s.n, sizeof *s.events, compare_events);
