@@ -89,8 +89,8 @@ void on_demand_begin(struct apply *a, struct assent_bytes xid, const struct txn 
     txn_save(a, xid, &t);
 }
 
-/* Only a transaction that has begun is concluded, so the caller's clock gets a margin.  A rollback also follows
- * a step that has never arrived. */
+/* Only a transaction that has begun is concluded, so the caller's clock gets a margin.  A rollback also
+ * follows a step that has never arrived. */
 bool on_demand_may_be_lost(const struct apply *a, struct assent_bytes xid, enum txn_status decision)
 {
     const int64_t drawn_us = read_drawn_us(xid), restored_us = restores_estimate_latest_wall_us(a);

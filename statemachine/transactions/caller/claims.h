@@ -1,6 +1,6 @@
 /* Which copy of a request between services may have work.  Private to statemachine/.
  *
- * A request's id is taken by whoever first registers it as a branch: a step of one of its copies, or the claim
+ * Whoever first registers a request's id as a branch takes it: a step of one of its copies, or the claim
  * of a caller that has seen no step.  A service that calls on before its first step takes the id through the
  * next registration anywhere in its chain.  That names the id and a random token of the copy in its field
  * `claims`, as "ID.TOKEN,ID.TOKEN".  The token lets one copy name the id any number of times, and no other.

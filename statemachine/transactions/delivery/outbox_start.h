@@ -28,7 +28,7 @@ void outbox_record_start(struct apply *a, struct assent_bytes xid, struct txn *t
  * recorded no row. */
 bool outbox_is_same_row(const struct apply *a, struct assent_bytes xid, const struct txn *there, uint32_t at,
                         bool has_same_content);
-/* That of a saga from this row.  A restored cluster may submit the row again, and must make the same calls. */
+/* That of a saga from this row.  A restored cluster may submit it again, and must make the same calls. */
 struct incarnation outbox_derive_incarnation(const struct apply *a, uint32_t at);
 
 #endif /* STATEMACHINE_OUTBOX_START_H */
