@@ -37,7 +37,7 @@ struct story {
     const struct process *p;
     struct event *events;
     size_t n, capacity;
-    int64_t latest_us; /* of the events that lead forward */
+    int64_t latest_us;    /* of the events that lead forward */
     int64_t confirmed_us; /* of the latest confirmation */
     uint32_t branches;
     size_t payload_bytes;
