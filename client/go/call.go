@@ -35,7 +35,7 @@ type callPayload struct {
 // attempt have been compensated. The options are Timeout, Isolation and RetryFor.
 func (r *Run[Tx]) Call[A, R any](name string, work func(context.Context, Tx, A) (R, error), argument A,
 	options ...TransactionOption) (R, error) {
-	return r.decodeOutcome[R](r.call(name, func() fields {
+	return r.decodeOutcome[R](r.call(name, nil, func() fields {
 		return r.attemptCall(name, collectOptions(options), func(ctx context.Context, tx Tx) (json.RawMessage, error) {
 			result, err := work(ctx, tx, argument)
 			if err != nil {
@@ -53,11 +53,17 @@ func (r *Run[Tx]) decodeOutcome[R any](entry JournalEntry) (result R, err error)
 	return r.decodeValue[R]("the result of the call "+entry.Name, entry.Value), nil
 }
 
-// call takes a function that returns only if its attempt has committed, with the report of that.
-func (r *Run[Tx]) call(name string, attempt func() (committed fields)) JournalEntry {
+// call stops at a mistake unless the journal has the call. The function returns only if its attempt has committed, with
+// the report of that.
+func (r *Run[Tx]) call(name string, mistake error, attempt func() (committed fields)) JournalEntry {
 	r.beginOperation()
 	defer r.mu.Unlock()
+	operation := operation{"call", []string{name}}
 	if r.position == len(r.journal) {
+		if mistake != nil {
+			r.suspend(fmt.Sprintf("at position %d, %v", r.position, mistake))
+		}
+		r.haltCheck(operation)
 		if r.committed != nil && (time.Since(r.began) > maxRunTime || r.service.isClosing.Load()) {
 			r.stop(nil)
 		}
@@ -65,7 +71,7 @@ func (r *Run[Tx]) call(name string, attempt func() (committed fields)) JournalEn
 		r.committed = attempt()
 		r.journal = append(r.journal, JournalEntry{Kind: "call", Name: name, Outcome: "result", Value: r.committed["result"].(json.RawMessage)})
 	}
-	return r.replay("call", name)
+	return r.replay(operation)
 }
 
 // prepareCall returns the table that will have the call's result.
@@ -85,7 +91,7 @@ func (r *Run[Tx]) prepareCall() guardTable {
 func (r *Run[Tx]) connect(isolation sql.IsolationLevel, global *transaction) (l *local[Tx], limit func(time.Time) context.Context, release func()) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	timer := time.AfterFunc(defaultTimeout, cancel)
-	l, err := r.service.beginLocal(ctx, localPlan{role: roleCaller, isolation: isolation}, global)
+	l, err := r.service.beginLocal(ctx, localPlan{role: roleCaller, isolation: isolation, isInCall: true}, global)
 	if timer.Stop(); err != nil {
 		cancel()
 		r.suspend("the call has got no connection to its database: " + describeError(err))
@@ -145,7 +151,7 @@ func (r *Run[Tx]) runAttempt(describe func(error) fields, work func() error) {
 	err := errors.New(misuseMessage) // if the work ends the goroutine
 	defer func() {
 		if err != nil {
-			r.service.config.getLogger().Log(r.ctx, chooseLevel(err), "assent: a call of a process has failed", "xid", r.xid, "error", err)
+			r.logger.Log(r.ctx, chooseLevel(err), "assent: a call of a process has failed", "xid", r.xid, "error", err)
 			r.stop(describe(err))
 		}
 	}()

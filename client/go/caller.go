@@ -53,10 +53,11 @@ func collectOptions(options []TransactionOption) (collected callerOptions) {
 // caller is one call of Transaction, Consume or Run.Call.
 type caller[Tx any] struct {
 	*transaction
-	service *Service[Tx]
-	local   *local[Tx]
-	key     rowKey     // of the row that decides
-	table   guardTable // which holds that row
+	service      *Service[Tx]
+	local        *local[Tx]
+	key          rowKey     // of the row that decides
+	table        guardTable // which holds that row
+	isHandedOver bool       // to a process, whose start replaces the conclusion
 
 	// The run of a process reports the end of its call, in place of a delegation, a conclusion and a rollback.
 	isCall       bool
@@ -156,7 +157,8 @@ func (c *caller[Tx]) prepareDecision(ctx context.Context) error {
 	} else if time.Now().After(known.deadline) {
 		return errors.New("assent: the timeout of the transaction has passed")
 	}
-	needsDelegation := known.needsDelegation && !c.isCall
+	c.isHandedOver = c.monitor.hasTakeover() && ctx.Value(clusterKey{}) == nil // CheckSteps runs no process
+	needsDelegation := (known.needsDelegation && !c.isCall) || c.isHandedOver
 	if err := c.insertRow(ctx, !needsDelegation); err != nil || !needsDelegation {
 		return err
 	}
@@ -200,6 +202,9 @@ func (c *caller[Tx]) delegate(ctx context.Context) error {
 	query, known := c.describeQuery(), c.read()
 	body := fields{"xid": c.xid, "branch": query.Branch, "incarnation": known.incarnation,
 		"queryUrl": query.URL, "signingKey": query.SigningKey, "payload": query.Payload}
+	if c.isHandedOver {
+		body["handOver"] = true
+	}
 	var delegation struct {
 		Status      string
 		HasConfirms bool
@@ -237,7 +242,7 @@ func (c *caller[Tx]) commit(ctx context.Context) error {
 	if known.needsDecision && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
 		s.background.start(func() { _, _ = s.recordCluster(s.life) }) // the next order and the pruning try again
 	}
-	if !known.hasBegun || c.isCall {
+	if !known.hasBegun || c.isCall || c.isHandedOver {
 		return nil
 	}
 	var wait time.Duration

@@ -11,7 +11,25 @@ import (
 // WithTx returns a Process whose Start, Signal and Cancel take effect if and only if tx commits. The context of one of
 // the library's transactions does the same, so only a transaction that the application has begun needs it.
 func (p *Process[Tx, I, R]) WithTx(tx Tx) *Process[Tx, I, R] {
-	return &Process[Tx, I, R]{p.service, p.declared, &tx}
+	changed := *p
+	changed.tx = &tx
+	return &changed
+}
+
+// WithBusinessKey returns a Process whose Start sets the text by which operators and List find the process.
+func (p *Process[Tx, I, R]) WithBusinessKey(key string) *Process[Tx, I, R] {
+	changed := *p
+	changed.businessKey = key
+	return &changed
+}
+
+// TakeSteps returns a Process whose Start passes the steps of its transaction, in all services, to the process. They are
+// then confirmed or compensated with it, as if that transaction were its first call. The start must be the only such one
+// in a transaction of Service.Transaction or Service.Consume.
+func (p *Process[Tx, I, R]) TakeSteps() *Process[Tx, I, R] {
+	changed := *p
+	changed.takesSteps = true
+	return &changed
 }
 
 // Start begins the process with that id, which has up to 120 bytes. A repetition with the same input changes
@@ -37,7 +55,33 @@ func (p *Process[Tx, I, R]) Start(ctx context.Context, id string, input I) error
 	if s.config.Application != "" {
 		body["owner"] = s.config.Application
 	}
+	if key := p.businessKey; key != "" && !isName(key) {
+		return errors.New("assent: a business key needs 1 to 128 bytes of UTF-8 without control characters")
+	} else if key != "" {
+		body["businessKey"] = key
+	}
+	if p.takesSteps {
+		return p.startWithSteps(ctx, id, body)
+	}
 	return p.submit(ctx, "start", id, body)
+}
+
+func (p *Process[Tx, I, R]) startWithSteps(ctx context.Context, id string, body fields) error {
+	l := p.service.findLocal(ctx)
+	if p.tx != nil {
+		found, _ := p.service.locals.Load(p.service.db.Unwrap(*p.tx))
+		l, _ = found.(*local[Tx])
+	}
+	if l == nil || l.role != roleCaller || l.isInCall {
+		return errors.New("assent: only a start within Transaction or Consume can take the steps of its transaction")
+	}
+	if l.monitor.setTakeover(true) {
+		return errors.New("assent: another start has taken the steps of this transaction")
+	}
+	body["takes"] = l.global.xid
+	err := p.submit(ctx, "start", id, body)
+	l.monitor.setTakeover(err == nil)
+	return err
 }
 
 // SignalOption changes one call of Process.Signal.
@@ -70,8 +114,8 @@ func (p *Process[Tx, I, R]) Signal[V any](ctx context.Context, id string, signal
 	return p.submit(ctx, "signal", id, body)
 }
 
-// Cancel undoes the process. If its function has already returned, the error has the code TXN_DECIDED; within a
-// transaction, the process gets the outcome HEURISTIC instead.
+// Cancel undoes the process. If its function has already returned or has committed irrevocably, the error has the
+// code TXN_DECIDED; within a transaction, the process gets the outcome HEURISTIC instead.
 func (p *Process[Tx, I, R]) Cancel(ctx context.Context, id, reason string) error {
 	return p.submit(ctx, "cancel", id, fields{"reason": shortenMessage(reason)})
 }

@@ -36,7 +36,7 @@ type localPlan struct {
 	isolation sql.IsolationLevel
 	key       rowKey // unless it is empty, the transaction begins with the put of this row
 	initial   row
-	isInCall  bool // it is a step within a call of a process
+	isInCall  bool // it is a call of a process, or a step within one
 	isUndo    bool // it is a caller that undoes the start or a signal of a process
 }
 

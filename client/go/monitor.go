@@ -20,16 +20,18 @@ var (
 type Monitor struct {
 	dialect Dialect
 
-	mu         sync.Mutex
-	steps      int // so far, here and in called services
-	savepoints []savepoint
-	isSuspect  bool // a statement may have ended the transaction, so the database must be asked
-	failure    error
+	mu          sync.Mutex
+	steps       int  // so far, here and in called services
+	isTakenOver bool // the start of a process, which no savepoint has rolled back, takes those steps
+	savepoints  []savepoint
+	isSuspect   bool // a statement may have ended the transaction, so the database must be asked
+	failure     error
 }
 
 type savepoint struct {
-	name  string
-	steps int
+	name        string
+	steps       int
+	isTakenOver bool
 }
 
 // cutWord returns the first word of a statement after any comments, in lower case, and the rest.
@@ -83,7 +85,7 @@ func (m *Monitor) Check(statement string) error {
 		m.isSuspect = m.isSuspect || m.dialect == PostgreSQL
 	case "savepoint":
 		name, _ := cutWord(rest)
-		m.savepoints = append(m.savepoints, savepoint{name, m.steps})
+		m.savepoints = append(m.savepoints, savepoint{name, m.steps, m.isTakenOver})
 	case "release":
 		if i := m.findSavepoint(rest); i >= 0 {
 			m.savepoints = m.savepoints[:i]
@@ -112,11 +114,11 @@ func (m *Monitor) noteRollback(clause string) error {
 		m.failure = errOwnAbort
 		return errOwnAbort
 	}
-	earlierSteps := 0
+	var earlier savepoint
 	if i := m.findSavepoint(rest); i >= 0 {
-		earlierSteps, m.savepoints = m.savepoints[i].steps, m.savepoints[:i+1]
+		earlier, m.savepoints = m.savepoints[i], m.savepoints[:i+1]
 	}
-	if m.steps > earlierSteps {
+	if m.isTakenOver = earlier.isTakenOver; m.steps > earlier.steps {
 		m.failure = errSavepoint
 	}
 	return nil
@@ -139,6 +141,20 @@ func (m *Monitor) countStep() {
 		defer m.mu.Unlock()
 		m.steps++
 	}
+}
+
+// setTakeover returns the earlier value.
+func (m *Monitor) setTakeover(isTakenOver bool) (wasTakenOver bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	wasTakenOver, m.isTakenOver = m.isTakenOver, isTakenOver
+	return wasTakenOver
+}
+
+func (m *Monitor) hasTakeover() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.isTakenOver
 }
 
 // read returns a failure if the transaction must not commit.

@@ -29,3 +29,15 @@ func TestAMonitorFollowsSavepoints(t *testing.T) {
 		}
 	}
 }
+
+func TestATakeoverEndsOnlyWithTheRowOfItsStart(t *testing.T) {
+	m := &Monitor{}
+	_ = m.Check("savepoint before")
+	m.setTakeover(true)
+	_ = m.Check("savepoint after")
+	for _, name := range []string{"after", "before"} {
+		if _ = m.Check("rollback to " + name); m.hasTakeover() != (name == "after") {
+			t.Error(name)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"time"
 )
 
@@ -26,14 +27,18 @@ type Process[Tx, I, R any] struct {
 	service  *Service[Tx]
 	declared *process[Tx]
 	tx       *Tx // nil unless WithTx has given one
+
+	businessKey string // of a start
+	takesSteps  bool
 }
 
 // process is a declaration. Its functions take JSON, and the service's stepsMu protects signals.
 type process[Tx any] struct {
-	name     string
-	version  int
-	function func(run *Run[Tx], input json.RawMessage) (result json.RawMessage, err error)
-	signals  map[string]acceptedSignal[Tx] // the undo of the start has the name ""
+	name      string
+	version   int
+	inputType reflect.Type
+	function  func(run *Run[Tx], input json.RawMessage) (result json.RawMessage, err error)
+	signals   map[string]acceptedSignal[Tx] // the undo of the start has the name ""
 }
 
 type acceptedSignal[Tx any] struct {
@@ -63,7 +68,7 @@ func (s *Service[Tx]) Process[I, R any](name string, function func(*Run[Tx], I) 
 	for _, option := range options {
 		option(&collected)
 	}
-	declared := &process[Tx]{name: name, version: collected.version, signals: map[string]acceptedSignal[Tx]{}}
+	declared := &process[Tx]{name: name, version: collected.version, inputType: reflect.TypeFor[I](), signals: map[string]acceptedSignal[Tx]{}}
 	declared.function = func(run *Run[Tx], input json.RawMessage) (json.RawMessage, error) {
 		result, err := function(run, run.decodeValue[I]("the input", input))
 		if err != nil {

@@ -5,9 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"reflect"
 	"runtime"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +33,8 @@ type Run[Tx any] struct {
 	startID                 string // with the position and the round, it identifies a call of one step
 	round, firstNewPosition int    // the cluster gives only the round of that position
 	began                   time.Time
+	logger                  *slog.Logger
+	check                   *replayCheck  // nil unless the run belongs to Process.Check
 	exited                  chan struct{} // gets a value when the function has returned, or an operation has ended its goroutine
 	isMisused               atomic.Bool
 	nowMs                   atomic.Int64
@@ -55,41 +61,104 @@ type processCallback struct {
 // ID returns the id with which the process was started.
 func (r *Run[Tx]) ID() string { return r.xid }
 
-// Version returns that of the declaration which has started the process.
+// Version returns that of the declaration which has started the process, or has last restarted it.
 func (r *Run[Tx]) Version() int { return r.version }
 
-// Now returns the time at which the last wait or sleep has ended, or else that of the start. Unlike time.Now, it is the
+// Now returns the time at which the last wait or sleep has ended, or else that of the start or the restart.
+// Unlike time.Now, it is the
 // same in each run. Its location is UTC, because that of the instances may differ.
 func (r *Run[Tx]) Now() time.Time { return time.UnixMilli(r.nowMs.Load()).UTC() }
 
+// Commit makes the work so far final: the confirms of its steps run, and the undos of the start and of the used signals
+// are dropped. If the process is undone later, it goes back only to this point.
+func (r *Run[Tx]) Commit() { r.commit(true) }
+
+// CommitIrrevocably is Commit, after which the process can no longer be cancelled or undone. If the function then
+// returns an error of any kind, the process stops.
+func (r *Run[Tx]) CommitIrrevocably() { r.commit(false) }
+
+func (r *Run[Tx]) commit(isCancellable bool) {
+	r.beginOperation()
+	defer r.mu.Unlock()
+	operation := operation{kind: "commit"}
+	if r.position == len(r.journal) {
+		r.record(operation, fields{"commit": fields{"cancellable": isCancellable}})
+	}
+	r.replay(operation)
+}
+
+// Restart commits like Commit, and begins the function again with that input, an empty journal and the version that this
+// code declares. The id and the unused signals stay. The input must have the type of the function's.
+//
+// Restart does not return. Its result only lets the function end with a return statement.
+func (r *Run[Tx]) Restart[I any](input I) error {
+	r.beginOperation()
+	defer r.mu.Unlock()
+	stored, err := encodeProcessValue("the input of the restart", input)
+	switch given := reflect.TypeFor[I](); {
+	case r.position < len(r.journal):
+		r.suspend(r.describeMismatch("restarts"))
+	case !given.AssignableTo(r.declared.inputType):
+		r.suspend(fmt.Sprintf("at position %d, the input of the restart has the type %v, and not %v", r.position, given, r.declared.inputType))
+	case err != nil:
+		r.suspend(fmt.Sprintf("at position %d: %v", r.position, err))
+	}
+	r.stop(fields{"restart": fields{"input": stored, "version": r.declared.version}})
+	return nil
+}
+
+// operation is one of the function. A wait has the names of its signals, and a sleep or a commit has none.
+type operation struct {
+	kind  string
+	names []string
+}
+
+func (o operation) matches(kind, name string) bool {
+	return o.kind == kind && (len(o.names) == 0 || slices.Contains(o.names, name))
+}
+
+func (o operation) String() string {
+	if names := strings.Join(o.names, " or "); names != "" {
+		return "the " + o.kind + " " + names
+	}
+	return "a " + o.kind
+}
+
+// record sends a wait or a commit, and returns only if that has ended at once.
+func (r *Run[Tx]) record(operation operation, body fields) {
+	r.haltCheck(operation)
+	var response struct{ Entry *JournalEntry }
+	if r.advance(body, &response); response.Entry == nil {
+		r.stop(nil)
+	}
+	r.journal = append(r.journal, *response.Entry)
+}
+
 // replay returns the entry at the function's position, which must exist.
-func (r *Run[Tx]) replay(kind, name string) JournalEntry {
+func (r *Run[Tx]) replay(operation operation) JournalEntry {
 	entry := r.journal[r.position]
-	if entry.Kind != kind || entry.Name != name {
-		r.suspend(r.describeMismatch("has " + describeOperation(kind, name)))
+	if !operation.matches(entry.Kind, entry.Name) {
+		r.suspend(r.describeMismatch("has " + operation.String()))
 	}
 	r.position++
 	return entry
 }
 
-func describeOperation(kind, name string) string {
-	if name == "" {
-		return "a " + kind
-	}
-	return "the " + kind + " " + name
-}
-
 func (r *Run[Tx]) describeMismatch(code string) string {
 	entry := r.journal[r.position]
-	return fmt.Sprintf("at position %d the journal has %s, but the code %s", r.position, describeOperation(entry.Kind, entry.Name), code)
+	return fmt.Sprintf("at position %d the journal has %v, but the code %s", r.position, operation{entry.Kind, []string{entry.Name}}, code)
 }
 
-// decodeValue follows an operation, or precedes the first.
+// reportMistake is suspend for use after an operation, or before the first.
+func (r *Run[Tx]) reportMistake(message string) {
+	r.beginOperation()
+	defer r.mu.Unlock()
+	r.suspend(fmt.Sprintf("at position %d, %s", max(r.position-1, 0), message))
+}
+
 func (r *Run[Tx]) decodeValue[V any](subject string, stored json.RawMessage) (value V) {
 	if err := decodeValue(stored, &value, storedForm); err != nil {
-		r.beginOperation()
-		defer r.mu.Unlock()
-		r.suspend(fmt.Sprintf("at position %d, %s does not fit its type: %v", max(r.position-1, 0), subject, err))
+		r.reportMistake(fmt.Sprintf("%s does not fit its type: %v", subject, err))
 	}
 	return value
 }
@@ -144,7 +213,7 @@ func (r *Run[Tx]) describeEnd(err error) fields {
 	if _, isFailedCall := errors.AsType[*CallError](err); isFailedCall || errors.Is(err, ErrRefused) || errors.Is(err, ErrTimeout) {
 		return fields{"end": fields{"failure": describeError(err)}}
 	}
-	r.service.config.getLogger().ErrorContext(r.ctx, "assent: a process has stopped; an error that matches ErrRefused would undo it",
+	r.logger.ErrorContext(r.ctx, "assent: a process has stopped; an error that matches ErrRefused would undo it",
 		"xid", r.xid, "error", err)
 	return makeStop(describeError(fmt.Errorf("at position %d, the function has returned an error: %w", r.position, err)))
 }
@@ -161,7 +230,7 @@ func (r *Run[Tx]) post(body fields, data any) (replacement fields, err error) {
 	case hasCode(err, "LIMIT") || hasCode(err, "TOO_LARGE") || hasCode(err, "INVALID"):
 		return makeStop(err.Error()), err
 	case err != nil && !hasCode(err, "CONFLICT") && !hasCode(err, "TXN_DECIDED"):
-		r.service.config.getLogger().WarnContext(r.ctx, "assent: a run of a process has stopped", "xid", r.xid, "error", err)
+		r.logger.WarnContext(r.ctx, "assent: a run of a process has stopped", "xid", r.xid, "error", err)
 	}
 	r.committed = nil
 	return nil, err
@@ -176,7 +245,7 @@ func (r *Run[Tx]) advance(body fields, data any) {
 
 // notePanic logs the stack of a recovered panic.
 func (r *Run[Tx]) notePanic(value any) error {
-	r.service.config.getLogger().ErrorContext(r.ctx, "assent: a process has panicked", "xid", r.xid, "panic", value, "stack", string(debug.Stack()))
+	r.logger.ErrorContext(r.ctx, "assent: a process has panicked", "xid", r.xid, "panic", value, "stack", string(debug.Stack()))
 	return fmt.Errorf("%w: %v", errPanic, value)
 }
 
@@ -206,6 +275,22 @@ func (r *Run[Tx]) execute(input json.RawMessage) {
 	}
 }
 
+// runFunction returns when the end of the run is known. A mismatch keeps the function from running.
+func (r *Run[Tx]) runFunction(input json.RawMessage, mismatch error) {
+	if mismatch != nil {
+		r.setLast(makeStop(mismatch.Error()))
+		return
+	}
+	go r.execute(input)
+	<-r.exited
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isMisused.Load() {
+		r.setLast(makeStop(misuseMessage))
+	}
+	r.setLast(makeStop("the function has ended its goroutine"))
+}
+
 // finish sends the last request of the run.
 func (r *Run[Tx]) finish() error {
 	r.mu.Lock()
@@ -214,10 +299,6 @@ func (r *Run[Tx]) finish() error {
 	if r.isBusy {
 		return errBusy
 	}
-	if r.isMisused.Load() {
-		r.setLast(makeStop(misuseMessage))
-	}
-	r.setLast(makeStop("the function has ended its goroutine"))
 	last := r.last
 	if last == nil && r.committed != nil {
 		last = fields{}
@@ -251,17 +332,18 @@ func (s *Service[Tx]) serveProcess(ctx context.Context, header http.Header, op s
 	if s.isClosing.Load() {
 		return errClosed
 	}
-	r := &Run[Tx]{service: s, declared: declared, ctx: context.WithoutCancel(ctx), xid: key.xid, incarnation: header.Get("Assent-Incarnation"),
-		version: given.Version, startID: given.StartID, round: given.Round, firstNewPosition: len(given.Journal), began: time.Now(),
+	r := s.makeRun(ctx, declared, key.xid, given)
+	r.incarnation = header.Get("Assent-Incarnation")
+	r.runFunction(given.Input, mismatch)
+	return r.finish()
+}
+
+func (s *Service[Tx]) makeRun(ctx context.Context, declared *process[Tx], id string, given processCallback) *Run[Tx] {
+	r := &Run[Tx]{service: s, declared: declared, ctx: context.WithoutCancel(ctx), xid: id, version: given.Version, startID: given.StartID,
+		round: given.Round, firstNewPosition: len(given.Journal), began: time.Now(), logger: s.config.getLogger(),
 		exited: make(chan struct{}, 1), journal: given.Journal}
 	r.nowMs.Store(given.StartedMs)
-	if mismatch != nil {
-		r.setLast(makeStop(mismatch.Error()))
-	} else {
-		go r.execute(given.Input)
-		<-r.exited
-	}
-	return r.finish()
+	return r
 }
 
 // undoProcess runs the undo of a start or a signal once, as a caller.

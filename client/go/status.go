@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -21,7 +23,7 @@ type ProcessState[R any] struct {
 	Current *Operation // nil unless a call or a wait is open
 }
 
-// Operation is a call, a wait or a sleep.
+// Operation is a call, a wait, a sleep, a commit or a restart.
 type Operation struct {
 	Kind, Name string
 	UntilMs    int64 // the deadline of an open wait or sleep, in Unix time
@@ -30,7 +32,7 @@ type Operation struct {
 // JournalEntry is an operation that has ended.
 type JournalEntry struct {
 	Kind, Name string
-	Outcome    string // result, failure, signal or timeout
+	Outcome    string // result, failure, signal, timeout or done
 	Value      json.RawMessage
 	Message    string // of a failure
 	Refused    bool
@@ -75,6 +77,50 @@ func (c *Client) awaitProcess(ctx context.Context, id string, wait time.Duration
 		}
 		if !sleep(ctx, min(pause, time.Until(end))) {
 			return ctx.Err()
+		}
+	}
+}
+
+// ProcessFilter selects processes. An empty field selects all.
+type ProcessFilter struct {
+	BusinessKey string
+	Statuses    []string
+	WaitingFor  AnySignal
+}
+
+// ListedProcess is a process that List has found.
+type ListedProcess struct {
+	ID                  string `json:"xid"`
+	Status, BusinessKey string
+}
+
+// List iterates over the processes of this declaration that the cluster still has, oldest first. It reads them page by
+// page, and ends after an error.
+func (p *Process[Tx, I, R]) List(ctx context.Context, filter ProcessFilter) iter.Seq2[ListedProcess, error] {
+	signal := ""
+	if filter.WaitingFor != nil {
+		signal = filter.WaitingFor.getName()
+	}
+	return func(yield func(ListedProcess, error) bool) {
+		for after := ""; ; {
+			var page struct {
+				Transactions []ListedProcess
+				Next         string
+			}
+			query := encodeForm("process", p.declared.name, "order", "oldest", "archive", "false", "limit", "200", "businessKey", filter.BusinessKey,
+				"status", strings.Join(filter.Statuses, ","), "signal", signal, "after", after)
+			if err := p.service.readStatus(ctx, "/transactions?"+strings.ReplaceAll(query, "+", "%20"), 0, &page); err != nil {
+				yield(ListedProcess{}, err)
+				return
+			}
+			for _, listed := range page.Transactions {
+				if !yield(listed, nil) {
+					return
+				}
+			}
+			if after = page.Next; after == "" {
+				return
+			}
 		}
 	}
 }

@@ -15,17 +15,12 @@ import (
 // between them. The step is cancelled only if the call fails or the process is undone. In all else, Step is like Call,
 // and a running process may change from one to the other. The options are Timeout and RetryFor.
 func (r *Run[Tx]) Step[A, R any](name string, step func(context.Context, A) (R, error), argument A, options ...TransactionOption) (R, error) {
-	return r.decodeOutcome[R](r.call(name, func() fields {
-		declared := r.service.identifyStep(step)
-		if declared == nil {
-			r.suspend(fmt.Sprintf("at position %d, Step needs a function that Saga or TCC has returned for this service", r.position))
-		}
-		stored, _, err := encodeValue(argument, storedForm)
-		if err != nil {
-			r.suspend(fmt.Sprintf("at position %d, the argument of the step %s: %v", r.position, declared.names[0], err))
-		}
-		return r.attemptStep(name, collectOptions(options), declared, stored)
-	}))
+	declared := r.service.identifyStep(step)
+	stored, _, mistake := encodeValue(argument, storedForm)
+	if declared == nil {
+		mistake = errors.New("a call of one step needs a function that Saga or TCC has returned for this service")
+	}
+	return r.decodeOutcome[R](r.call(name, mistake, func() fields { return r.attemptStep(name, collectOptions(options), declared, stored) }))
 }
 
 // revealStep reports a step's declaration to identifyStep, if that is its caller.

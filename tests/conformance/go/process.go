@@ -20,27 +20,32 @@ type script struct {
 }
 
 type operation struct {
-	Op          string   `json:"op"`
-	Name        string   `json:"name,omitempty"`
-	Actions     []action `json:"actions,omitempty"`
-	Action      action   `json:"action,omitzero"`
-	Result      string   `json:"result,omitempty"`
-	ResultBytes int      `json:"resultBytes,omitempty"`
-	RetryMs     *int64   `json:"retryMs,omitempty"`
-	TimeoutMs   *int64   `json:"timeoutMs,omitempty"`
-	Ms          int64    `json:"ms,omitempty"`
-	UntilMs     int64    `json:"untilMs,omitempty"`
-	Catch       bool     `json:"catch,omitempty"`
-	Swallow     bool     `json:"swallow,omitempty"`
+	Op          string      `json:"op"`
+	Name        string      `json:"name,omitempty"`
+	Actions     []action    `json:"actions,omitempty"`
+	Action      action      `json:"action,omitzero"`
+	Result      string      `json:"result,omitempty"`
+	ResultBytes int         `json:"resultBytes,omitempty"`
+	Names       []string    `json:"names,omitempty"`
+	Script      []operation `json:"script,omitempty"`
+	Cancellable *bool       `json:"cancellable,omitempty"`
+	RetryMs     *int64      `json:"retryMs,omitempty"`
+	TimeoutMs   *int64      `json:"timeoutMs,omitempty"`
+	Ms          int64       `json:"ms,omitempty"`
+	UntilMs     int64       `json:"untilMs,omitempty"`
+	Catch       bool        `json:"catch,omitempty"`
+	Swallow     bool        `json:"swallow,omitempty"`
 }
 
 // command is the body of /process, and part of an action.
 type command struct {
-	XID      string  `json:"xid,omitempty"`
-	Input    *script `json:"input,omitempty"`
-	Name     string  `json:"name,omitempty"`
-	Value    string  `json:"value,omitempty"`
-	SignalID string  `json:"signalId,omitempty"`
+	XID         string  `json:"xid,omitempty"`
+	Input       *script `json:"input,omitempty"`
+	Name        string  `json:"name,omitempty"`
+	Value       string  `json:"value,omitempty"`
+	SignalID    string  `json:"signalId,omitempty"`
+	BusinessKey string  `json:"businessKey,omitempty"`
+	TakeSteps   bool    `json:"takeSteps,omitempty"`
 }
 
 const (
@@ -103,8 +108,20 @@ func (s *shop[Tx]) runOperation(run *assent.Run[Tx], id string, o operation) (st
 		return "", refusal("the process was told to refuse")
 	case o.Op == "wait" && o.TimeoutMs != nil:
 		return run.WaitFor(assent.Signal[string](o.Name), toDuration(*o.TimeoutMs))
+	case o.Op == "wait" && o.UntilMs != 0:
+		return run.WaitUntil(assent.Signal[string](o.Name), time.UnixMilli(o.UntilMs))
 	case o.Op == "wait":
 		return run.Wait(assent.Signal[string](o.Name)), nil
+	case o.Op == "waitAny":
+		return waitAny(run, o)
+	case o.Op == "commit" && o.Cancellable != nil && !*o.Cancellable:
+		run.CommitIrrevocably()
+		return "committed", nil
+	case o.Op == "commit":
+		run.Commit()
+		return "committed", nil
+	case o.Op == "restart":
+		return "", run.Restart(script{ID: id, Script: o.Script})
 	case o.Op == "sleep" && o.UntilMs != 0:
 		run.SleepUntil(time.UnixMilli(o.UntilMs))
 	case o.Op == "sleep":
@@ -113,6 +130,28 @@ func (s *shop[Tx]) runOperation(run *assent.Run[Tx], id string, o operation) (st
 		return "", errors.New("the process was told to throw")
 	}
 	return "slept", nil
+}
+
+func waitAny[Tx any](run *assent.Run[Tx], o operation) (text string, err error) {
+	var signals []assent.AnySignal
+	for _, name := range o.Names {
+		signals = append(signals, assent.Signal[string](name))
+	}
+	var received assent.Received
+	switch {
+	case o.TimeoutMs != nil:
+		received, err = run.WaitAnyFor(toDuration(*o.TimeoutMs), signals...)
+	case o.UntilMs != 0:
+		received, err = run.WaitAnyUntil(time.UnixMilli(o.UntilMs), signals...)
+	default:
+		received = run.WaitAny(signals...)
+	}
+	for _, name := range o.Names {
+		if signal := assent.Signal[string](name); received.Is(signal) {
+			text = name + ":" + received.Get(signal)
+		}
+	}
+	return text, err
 }
 
 func (o operation) listOptions() (options []assent.TransactionOption) {
@@ -149,7 +188,11 @@ func (s *shop[Tx]) runStep(run *assent.Run[Tx], o operation) (string, error) {
 func (s *shop[Tx]) runCommand(ctx context.Context, verb string, c command) error {
 	switch verb {
 	case "start":
-		return s.script.Start(ctx, c.XID, *c.Input)
+		process := s.script.WithBusinessKey(c.BusinessKey)
+		if c.TakeSteps {
+			process = process.TakeSteps()
+		}
+		return process.Start(ctx, c.XID, *c.Input)
 	case "signal":
 		return s.script.Signal(ctx, c.XID, assent.Signal[string](c.Name), c.Value, assent.SignalID(c.SignalID))
 	}
@@ -169,4 +212,28 @@ func (s *shop[Tx]) serveProcess(ctx context.Context, r request) (status int, res
 		return http.StatusUnprocessableEntity, map[string]any{"error": err.Error()}
 	}
 	return http.StatusOK, response
+}
+
+func (s *shop[Tx]) listProcesses(r *http.Request) ([]string, error) {
+	filter := assent.ProcessFilter{BusinessKey: r.FormValue("businessKey"), Statuses: strings.Split(r.FormValue("status"), ",")}
+	if name := r.FormValue("signal"); name != "" {
+		filter.WaitingFor = assent.Signal[string](name)
+	}
+	ids := []string{}
+	for listed, err := range s.script.List(r.Context(), filter) {
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, listed.ID)
+	}
+	return ids, nil
+}
+
+func (s *shop[Tx]) checkProcesses(ctx context.Context) ([]map[string]string, error) {
+	mismatches, err := s.script.Check(ctx)
+	listed := []map[string]string{}
+	for _, mismatch := range mismatches {
+		listed = append(listed, map[string]string{"id": mismatch.ID, "message": mismatch.Message})
+	}
+	return listed, err
 }

@@ -26,8 +26,10 @@ func TestAMistakeStopsAProcessUntilItIsCorrected(t *testing.T) {
 		"Saga or TCC": func(r *run) {
 			_, _ = r.Step("step", func(context.Context, int) (int, error) { panic("it has run") }, 0)
 		},
-		"Accept":           func(r *run) { r.Wait(approval) },
-		"does not fit its": func(r *run) { r.Wait(assent.Signal[int](paid)) },
+		"has no signal":     func(r *run) { r.WaitAny() },
+		"type int, and not": func(r *run) { _ = r.Restart(7) },
+		"Accept":            func(r *run) { r.Wait(approval) },
+		"does not fit its":  func(r *run) { r.Wait(assent.Signal[int](paid)) },
 	}
 	service, node := startNode(t)
 	var isCorrected atomic.Bool
@@ -95,6 +97,11 @@ func TestACommandIsRefusedWhereItCouldNotFollowItsTransaction(t *testing.T) {
 	}), "a step cannot start")
 	checkError(t, process.Start(ended, "id", input{}), "has ended")
 	checkError(t, process.Start(background, "id", input{1}), ".private")
+	checkError(t, process.TakeSteps().Start(background, "id", input{}), "within Transaction")
+	checkError(t, service.Transaction(background, func(ctx context.Context, _ *sql.Tx) error {
+		checkSuccess(t, process.TakeSteps().Start(ctx, "id", input{}))
+		return process.TakeSteps().Start(ctx, "second", input{})
+	}), "another start")
 	_, err := process.Status(background, "id", 0)
 	checkError(t, err, "TXN_NOT_FOUND")
 }

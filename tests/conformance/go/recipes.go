@@ -141,3 +141,19 @@ func UseBusinessKey(ctx context.Context, service *assent.Service[pgx.Tx], charge
 		return err
 	}, assent.BusinessKey("order-"+id))
 }
+
+type Subscription struct {
+	Cents int
+	Due   time.Time
+}
+
+func UseRestart(service *assent.Service[pgx.Tx], charge chargeStep) {
+	service.Process("subscription", func(run *assent.Run[pgx.Tx], s Subscription) (struct{}, error) {
+		run.SleepUntil(s.Due)
+		if _, err := run.Step("charge", charge, s.Cents); err != nil {
+			return struct{}{}, err
+		}
+		s.Due = s.Due.AddDate(0, 1, 0)
+		return struct{}{}, run.Restart(s)
+	})
+}

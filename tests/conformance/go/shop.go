@@ -332,6 +332,13 @@ func (s *shop[Tx]) serveRPC(ctx context.Context, actions string) error {
 	return s.work(ctx, r)
 }
 
+func encodeResponse(value any, err error) (int, string) {
+	if err != nil {
+		return http.StatusInternalServerError, err.Error()
+	}
+	return http.StatusOK, string(must(json.Marshal(value)))
+}
+
 // serveRoute leaves the body of a success empty where it can, so that the router writes the default status.
 func (s *shop[Tx]) serveRoute(r *http.Request) (int, string) {
 	var body request
@@ -344,6 +351,10 @@ func (s *shop[Tx]) serveRoute(r *http.Request) (int, string) {
 	case "/process":
 		status, response := s.serveProcess(ctx, body)
 		return status, string(must(json.Marshal(response)))
+	case "/processes":
+		return encodeResponse(s.listProcesses(r))
+	case "/check-processes":
+		return encodeResponse(s.checkProcesses(ctx))
 	case "/work", "/work-twice":
 		err, failure = s.work(ctx, body), http.StatusUnprocessableEntity
 	case "/consume":

@@ -103,6 +103,7 @@ func (s *Shop) fulfil(run *assent.Run[pgx.Tx], order Order) (seller string, err 
 		return "", err
 	}
 	run.SleepUntil(order.Delivery.Add(-24 * time.Hour))
+	run.CommitIrrevocably() // the parcel is on its way
 	_, err = run.Call("remind", s.remind, order)
 	return seller, err
 }
