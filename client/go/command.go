@@ -47,11 +47,13 @@ func (p *Process[Tx, I, R]) Start(ctx context.Context, id string, input I) error
 	accepted, signals := s.listSignals(p.declared), []fields{}
 	for _, name := range slices.Sorted(maps.Keys(accepted)) {
 		if signal, err := s.describeSignal(p.declared, name); err == nil {
+			maps.Copy(signal, accepted[name].labels)
 			signals = append(signals, signal)
 		}
 	}
 	body := fields{"name": p.declared.name, "version": p.declared.version, "url": s.config.URL + callbackPath + processName,
 		"signingKey": s.makeSigningKey(processName, id), "input": stored, "hasUndo": accepted[""].undo != nil, "signals": signals}
+	maps.Copy(body, accepted[""].labels)
 	if s.config.Application != "" {
 		body["owner"] = s.config.Application
 	}

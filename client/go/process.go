@@ -44,6 +44,7 @@ type process[Tx any] struct {
 type acceptedSignal[Tx any] struct {
 	undo       storedCallback[Tx] // may be nil
 	isHarmless bool
+	labels     fields // only the start has them
 }
 
 // ProcessOption changes the declaration of a process.
@@ -89,7 +90,7 @@ func (s *Service[Tx]) Process[I, R any](name string, function func(*Run[Tx], I) 
 // also if that has never run. Like the work of Service.Transaction it may call steps and other services, and it is
 // repeated until it commits.
 func (p *Process[Tx, I, R]) OnUndo(undo func(ctx context.Context, tx Tx, input I) error) *Process[Tx, I, R] {
-	return p.declare("", acceptedSignal[Tx]{undo: decodeCall(func(ctx context.Context, tx Tx, call Call[I, struct{}]) error {
+	return p.declare("", acceptedSignal[Tx]{labels: labelUndo(undo), undo: decodeCall(func(ctx context.Context, tx Tx, call Call[I, struct{}]) error {
 		return undo(ctx, tx, call.Argument)
 	})})
 }
@@ -98,8 +99,9 @@ func (p *Process[Tx, I, R]) OnUndo(undo func(ctx context.Context, tx Tx, input I
 // signal. With a nil undo, an unused signal gives the process the outcome HEURISTIC. Accept panics if the name is invalid
 // or taken.
 func (p *Process[Tx, I, R]) Accept[V any](signal Signal[V], undo func(ctx context.Context, tx Tx, input I, value V) error) *Process[Tx, I, R] {
-	var accepted acceptedSignal[Tx]
+	accepted := acceptedSignal[Tx]{labels: labelType(reflect.TypeFor[V]())}
 	if undo != nil {
+		maps.Copy(accepted.labels, labelUndo(undo))
 		accepted.undo = decodeCall(func(ctx context.Context, tx Tx, call Call[I, V]) error {
 			return undo(ctx, tx, call.Argument, call.Result)
 		})
@@ -109,7 +111,7 @@ func (p *Process[Tx, I, R]) Accept[V any](signal Signal[V], undo func(ctx contex
 
 // AcceptHarmless is Accept for a signal that is discarded if it stays unused, such as a second click on an approval.
 func (p *Process[Tx, I, R]) AcceptHarmless[V any](signal Signal[V]) *Process[Tx, I, R] {
-	return p.declareSignal(string(signal), acceptedSignal[Tx]{isHarmless: true})
+	return p.declareSignal(string(signal), acceptedSignal[Tx]{isHarmless: true, labels: labelType(reflect.TypeFor[V]())})
 }
 
 func (p *Process[Tx, I, R]) declareSignal(name string, accepted acceptedSignal[Tx]) *Process[Tx, I, R] {
