@@ -86,7 +86,8 @@ set_tests_properties(sim_shrinks_guard sim_shrinks_planted PROPERTIES TIMEOUT 30
 set_property(TEST sim_shrinks_planted PROPERTY ENVIRONMENT ASSENT_PLANTED=refused-try-counts)
 
 # After a restore, what its participants contradict has an outcome.  The rules of release 0.5 do not provide that.
-add_executable(assent-sim-restores restores.c restore_database.c restore_process.c restore_world.c)
+add_executable(assent-sim-restores restores.c restore_database.c restore_process.c restore_subscription.c
+    restore_world.c subscription.c)
 target_link_libraries(assent-sim-restores PRIVATE sm_harness_in_memory)
 add_test(NAME sim_restores COMMAND assent-sim-restores 200)
 add_test(NAME sim_restores_old_rule COMMAND assent-sim-restores 150 29)

@@ -17,7 +17,7 @@ static const struct client_kind *const kinds[] = {
     &client_status,   &client_freeze,  &client_sequence, &client_lamport,  &client_timestamp,
     &client_vector,   &client_version, &client_tso,      &client_session,  &client_asynchronous,
     &client_workflow, &client_nested,  &client_business, &client_resource, &client_database,
-    &client_seata,    &client_process,
+    &client_seata,    &client_process, &client_subscription,
 };
 #define KINDS (sizeof kinds / sizeof kinds[0])
 
@@ -466,6 +466,7 @@ void clients_start(struct world *w)
     for (uint32_t i = 0; i < w->knobs.clients; i++)
         think(&w->clients->clients[i]);
     client_start_processes(w);
+    client_start_subscriptions(w);
 }
 
 bool clients_finished(struct world *w)

@@ -42,6 +42,8 @@ extern const struct client_kind client_tso;
 extern const struct client_kind client_session;
 /* clients_process.c */
 extern const struct client_kind client_process;
+/* clients_subscription.c */
+extern const struct client_kind client_subscription;
 
 /* How a request travels. */
 enum road {
@@ -110,6 +112,9 @@ void client_start_processes(struct world *w);
 bool client_is_process(struct assent_bytes xid);
 /* The body of the response, or NULL if the call is not for the service of the processes. */
 const char *client_serve_process(struct world *w, const struct sim_call *call);
+/* The same for subscriptions. */
+void client_start_subscriptions(struct world *w);
+const char *client_serve_subscription(struct world *w, const struct sim_call *call);
 
 /* An application does a step of its workflow at its participant, or takes it back;
  * false: refused. */

@@ -60,7 +60,8 @@ static struct trip *find_trip(struct world *w, const char *xid)
 
 bool client_is_process(struct assent_bytes xid)
 {
-    return xid.size > 4 && memcmp(xid.base, "trip", 4) == 0 && memchr(xid.base, '.', xid.size) == nullptr;
+    return (bytes_have_prefix(xid, bytes_of("trip")) || bytes_have_prefix(xid, bytes_of("plan"))) &&
+           memchr(xid.base, '.', xid.size) == nullptr;
 }
 
 /* ---- writing fields by their numbers, in ascending order ---- */

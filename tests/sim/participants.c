@@ -551,6 +551,8 @@ void participants_call(struct world *w, const struct sim_call *call, int *status
     uint32_t which = call->url.size > 8 ? (uint32_t)(call->url.base[8] - '0') : 0; /* http://pN/ */
     struct row *r = row_of(w, call->xid, call->branch);
     *body = client_serve_process(w, call);
+    if (*body == NULL)
+        *body = client_serve_subscription(w, call);
     if (*body != NULL) {
         *status = strstr(*body, "absent") != NULL ? 409 : 200;
         return;

@@ -9,7 +9,8 @@ struct process_totals {
     uint64_t flagged; /* their services contradict them, and they have an outcome */
 };
 
-/* Gives the invariant that does not hold, or null. */
+/* Each gives the invariant that does not hold, or null. */
 const char *restore_run_processes(uint64_t seed, bool is_traced, struct process_totals *totals);
+const char *restore_run_subscription(uint64_t seed, bool is_traced, struct process_totals *totals);
 
 #endif /* TESTS_SIM_RESTORE_PROCESS_H */

@@ -320,6 +320,8 @@ static bool check_processes(long seeds)
     struct process_totals totals = {};
     for (long seed = seeds < 0 ? -seeds : 4; seed <= labs(seeds); seed += 4) {
         const char *fault = restore_run_processes((uint64_t)seed, seeds < 0, &totals);
+        if (fault == NULL)
+            fault = restore_run_subscription((uint64_t)seed, seeds < 0, &totals);
         if (fault != NULL) {
             printf("%s: first with seed %ld\n", fault, seed);
             return false;
