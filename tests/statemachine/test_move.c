@@ -364,6 +364,53 @@ static void a_call_of_one_step_moves_between_its_attempts(void **state)
     assert_int_equal(count_due_calls(&a, DAY_MS), 0);
 }
 
+static void hand_over(struct sm_harness *h, const char *xid)
+{
+    OK(run(h, COMMAND_TXN_BEGIN, "{'xid':'%s-t'}", xid));
+    OK(run(h, COMMAND_TXN_STEP,
+           "{'xid':'%s-t','branch':'s','step':'s','cancelUrl':'http://x/u'," PROCESS_KEY "}", xid));
+    OK(run(h, COMMAND_TXN_DELEGATE,
+           "{'xid':'%s-t','branch':'r','queryUrl':'http://x/q','handOver':true," PROCESS_KEY "}", xid));
+    OK(run(h, COMMAND_TXN_CONCLUDE, "{'xid':'%s-t','branch':'r','committed':true}", xid));
+}
+
+static void take_over(struct sm_harness *h, const char *xid)
+{
+    OK(run(h, COMMAND_PROCESS_START,
+           "{'xid':'%s','name':'n','url':'http://x/p','ofRow':'db','takes':'%s-t'," PROCESS_KEY "}", xid, xid));
+}
+
+static void taken_steps_commits_and_restarts_move(void **)
+{
+    hand_over(&a, "late");
+    hand_over(&a, "taken");
+    take_over(&a, "taken");
+    start_process(&a, "committed", ",'timeoutMs':0");
+    OK(run(&a, COMMAND_PROCESS_ADVANCE, "{'xid':'committed','position':2,'commit':{'cancellable':false}}"));
+    start_process(&a, "restarted", "");
+    OK(run(&a, COMMAND_PROCESS_SIGNAL, "{'xid':'restarted','name':'paid','id':'1'}"));
+    OK(run(&a, COMMAND_PROCESS_SIGNAL, "{'xid':'restarted','name':'paid','id':'2'}"));
+    OK(run(&a, COMMAND_PROCESS_ADVANCE, "{'xid':'restarted','position':2,'restart':{'input':7}}"));
+    begin_move(&a, "");
+    finish_move(&a, "");
+
+    take_over(&b, "late");
+    for (const char *const *xid = (const char *const[]){"late", "taken", nullptr}; *xid != nullptr; xid++) {
+        OK(run(&b, COMMAND_PROCESS_CANCEL, "{'xid':'%s'}", *xid));
+        OK(run(&b, COMMAND_BRANCH_REPORT, "{'xid':'%s-t','branch':'s','op':2,'attempt':0,'success':true}", *xid));
+        OK(ask(&b, QUERY_PROCESS, "{'xid':'%s'}", *xid));
+        assert_string_equal(sm_text(&b, "status"), "ROLLED_BACK");
+    }
+    assert_int_equal(run(&b, COMMAND_PROCESS_CANCEL, "{'xid':'committed'}"), ASSENT_TXN_DECIDED);
+    OK(run(&b, COMMAND_PROCESS_SIGNAL, "{'xid':'restarted','name':'paid','id':'1'}"));
+    assert_string_equal(sm_text(&b, "fate"), "REPEATED");
+    OK(ask(&b, QUERY_PROCESS, "{'xid':'restarted'}"));
+    assert_string_equal(sm_text(&b, "input"), "7");
+    assert_string_equal(sm_text(&b, "signals.0.id"), "2");
+    begin_move(&b, "");
+    finish_move(&b, "");
+}
+
 static void processes_go_on_after_an_abandoned_move(void **state)
 {
     (void)state;
@@ -946,6 +993,7 @@ int main(void)
         TEST(only_one_cluster_serves),
         TEST(open_processes_move),
         TEST(a_call_of_one_step_moves_between_its_attempts),
+        TEST(taken_steps_commits_and_restarts_move),
         TEST(processes_go_on_after_an_abandoned_move),
         TEST(an_abandoned_move_never_opens),
         TEST(a_namespace_in_use_is_not_overwritten),
