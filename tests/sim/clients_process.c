@@ -152,9 +152,8 @@ static void write_step_call(struct client *c)
 {
     const struct run *run = c->script;
     struct trip *trip = find_trip(c->world, c->xid);
-    if (trip->step_branch[0] != 0 && strcmp(trip->step_branch, run->step_branch) != 0)
-        cluster_fail(c->world->cluster, "the call of one step of %s has a second id", c->xid);
-    memcpy(trip->step_branch, run->step_branch, sizeof trip->step_branch);
+    if (trip->step_branch[0] == 0)
+        memcpy(trip->step_branch, run->step_branch, sizeof trip->step_branch);
     struct fields f = open_advance(c, SENT_STEP_CALL, PROCESS_ADVANCE_STEP);
     struct fields step = open_object(&f, PROCESS_ADVANCE_STEP, PROCESS_STEP_RETRY_MS);
     codec_cstr(go_to(&step, PROCESS_STEP_BRANCH), run->step_branch);
@@ -292,6 +291,8 @@ static void take_step_call(struct client *c, const struct result *r)
 {
     struct run *run = c->script;
     struct trip *trip = find_trip(c->world, c->xid);
+    if (strcmp(trip->step_branch, run->step_branch) != 0)
+        cluster_fail(c->world->cluster, "the call of one step of %s has a second id", c->xid);
     (void)client_word(r, "callXid", trip->step_xid, sizeof trip->step_xid);
     run->attempt = STEP_CALL;
     run->step_number = (uint32_t)codec_as_uint(codec_get(r->data, "attempt"));

@@ -376,8 +376,11 @@ static void hand_over(struct sm_harness *h, const char *xid)
 
 static void take_over(struct sm_harness *h, const char *xid)
 {
-    OK(run(h, COMMAND_PROCESS_START,
-           "{'xid':'%s','name':'n','url':'http://x/p','ofRow':'db','takes':'%s-t'," PROCESS_KEY "}", xid, xid));
+    OK(run(
+        h, COMMAND_PROCESS_START,
+        "{'xid':'%s','name':'n','url':'http://x/p','ofRow':'db','rowCreatedUs':1,'takes':'%s-t'," PROCESS_KEY
+        "}",
+        xid, xid));
 }
 
 static void taken_steps_commits_and_restarts_move(void **)
@@ -397,7 +400,8 @@ static void taken_steps_commits_and_restarts_move(void **)
     take_over(&b, "late");
     for (const char *const *xid = (const char *const[]){"late", "taken", nullptr}; *xid != nullptr; xid++) {
         OK(run(&b, COMMAND_PROCESS_CANCEL, "{'xid':'%s'}", *xid));
-        OK(run(&b, COMMAND_BRANCH_REPORT, "{'xid':'%s-t','branch':'s','op':2,'attempt':0,'success':true}", *xid));
+        OK(run(&b, COMMAND_BRANCH_REPORT, "{'xid':'%s-t','branch':'s','op':2,'attempt':0,'success':true}",
+               *xid));
         OK(ask(&b, QUERY_PROCESS, "{'xid':'%s'}", *xid));
         assert_string_equal(sm_text(&b, "status"), "ROLLED_BACK");
     }

@@ -25,14 +25,15 @@ static void take(struct apply *a, struct process *p, struct assent_bytes xid, st
     process_save(a, p);
 }
 
-/* A caller without work has no transaction, or one that has nothing but claims. */
+/* A caller without work has no transaction, or one that has nothing but claims.  A restore may have lost the
+ * delegation of any other. */
 void process_take_steps(struct apply *a, struct process *p, struct assent_bytes xid)
 {
     struct txn t;
     const bool exists = txn_load(a->txn, xid, &t);
     if (exists && awaits_process(&t))
         take(a, p, xid, &t);
-    else if (exists && t.two_phase.delegated)
+    else if (exists && (t.two_phase.delegated || t.confirmable + t.cancellable + t.children > 0))
         txn_flag(a, p->xid, &p->txn, TXN_OUTCOME_HEURISTIC,
                  bytes_of("the process has not got the steps of the transaction that started it"));
     else if (!exists && on_demand_may_be_lost(a, xid, TXN_COMMITTING))
