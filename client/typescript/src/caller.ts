@@ -57,6 +57,10 @@ export class Caller<Tx> {
   #marks = 0;
   /** Where the query will look for the row, once that is certain to be written. */
   #here: Location | undefined;
+  /** A process takes the steps. The row of its start then replaces the conclusion. */
+  #isHandingOver = false;
+  /** That start is within a savepoint, so a row shows whether it still stands. */
+  #hasHandOverMark = false;
 
   constructor(
     private readonly core: Core<Tx>,
@@ -71,18 +75,31 @@ export class Caller<Tx> {
   }
 
   protected get needsDelegation(): boolean {
-    return !this.transaction.isConfirmed;
+    return !this.transaction.isConfirmed || this.#isHandingOver;
   }
 
   /** Counts a step or request in a row. A rollback to a savepoint around it takes that count back, and a release not. */
   #markWork(): Promise<unknown> | undefined {
-    const { local } = this;
-    if (!local.watch.hasSavepoint) return undefined;
+    if (!this.local.watch.hasSavepoint) return undefined;
     this.#marks++;
-    return local.enqueue(async () => {
+    return this.#putMark("!work");
+  }
+
+  #putMark(branch: string): Promise<unknown> {
+    return this.local.enqueue(async () => {
       await this.core.table.locate();
-      await local.put({ xid: this.key.xid, branch: "!work" }, STATE.confirmed);
+      await this.local.put({ xid: this.key.xid, branch }, STATE.confirmed);
     });
+  }
+
+  /** Lets the start of a process take the steps. */
+  allowHandOver(): this {
+    this.transaction.handOver = (): Promise<unknown> | undefined => {
+      if (this.#isHandingOver) throw new TypeError("only one start in a transaction may have takeSteps");
+      [this.#isHandingOver, this.#hasHandOverMark] = [true, this.local.watch.hasSavepoint];
+      return this.#hasHandOverMark ? this.#putMark("!hand-over") : undefined;
+    };
+    return this;
   }
 
   async run<T>(work: (local: Local<Tx>) => Promise<T>): Promise<T> {
@@ -93,6 +110,10 @@ export class Caller<Tx> {
       transaction.end();
       if (!transaction.failure && transaction.unclaimed.size > 0) await transaction.claimRequests(true);
       if (transaction.failure) throw transaction.failure.cause;
+      if (this.#hasHandOverMark) {
+        const { count } = await local.query(`delete from assent_branch ${WHERE_KEY}`, this.key.xid, "!hand-over");
+        this.#isHandingOver = count === 1;
+      }
       await (transaction.hasWork ? this.#prepareRow() : local.prepareCommit());
     } catch (error) {
       throw await this.#rollBack(error);
@@ -100,7 +121,7 @@ export class Caller<Tx> {
     await local.commit().catch((error: unknown) => this.#recover(error));
     // The first callers record the cluster in their own transactions, and so take turns.
     if (this.#here && transaction.cluster === this.core.client) void this.core.track(this.core.table.recordCluster());
-    if (transaction.hasBegun) await this.conclude();
+    if (transaction.hasBegun && !(this.#isHandingOver && transaction.hasWork)) await this.conclude();
     return result;
   }
 
@@ -132,7 +153,14 @@ export class Caller<Tx> {
     const { transaction, core } = this;
     const { url, signingKey } = core.describeCallback(CALLER_NAME, this.key.branch);
     const incarnation = transaction.incarnation || undefined;
-    const body = { ...this.key, incarnation, queryUrl: url, signingKey, payload: here };
+    const body = {
+      ...this.key,
+      incarnation,
+      queryUrl: url,
+      signingKey,
+      payload: here,
+      handOver: this.#isHandingOver || undefined,
+    };
     type Delegation = { status: string; hasConfirms?: boolean };
     const delegation = await transaction.request<Delegation>("POST", "/transaction/delegate", body);
     if (!core.isReachable) core.wakeProbe?.();
@@ -232,7 +260,7 @@ export async function runCaller<Tx, T>(
   const key = drawCallerKey(transaction);
   if (known && core.isReachable && transaction.cluster === core.client)
     transaction.announcement = announceQuery(core, key, known);
-  return new Caller(core, transaction, key, local, known).run(work);
+  return new Caller(core, transaction, key, local, known).allowHandOver().run(work);
 }
 
 export function checkNotNested(): void {

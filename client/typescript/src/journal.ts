@@ -9,11 +9,11 @@ const MAX_VALUE_BYTES = 64 * 1024;
 /** `JSON.stringify()` escapes only those surrogates that lack their other half. */
 const LONE_SURROGATE = /(?<!\\)(?:\\\\)*\\ud[89a-f]/;
 
-/** A position of a process. A sleep has an empty name. */
+/** A position of a process. A sleep and a commit have an empty name. */
 export interface JournalEntry {
-  kind: "call" | "wait" | "sleep";
+  kind: "call" | "wait" | "sleep" | "commit";
   name: string;
-  outcome: "result" | "failure" | "signal" | "timeout";
+  outcome: "result" | "failure" | "signal" | "timeout" | "done";
   value?: unknown;
   message?: string;
   refused?: boolean;

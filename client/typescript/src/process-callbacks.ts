@@ -6,7 +6,7 @@ import { OutdatedCode, readFields } from "./fields.js";
 import { Journal, type JournalEntry } from "./journal.js";
 import { describeFinish, type Local, type RowKey, STATE } from "./local.js";
 import type { ProcessDeclaration } from "./process.js";
-import { Replay } from "./run.js";
+import { Replay } from "./replay.js";
 
 const NEEDS_COLUMN = "a process stores results in assent_branch: run alter table assent_branch add column result text";
 
@@ -21,7 +21,7 @@ export type RunBody = Start & { startId: string; round?: number; startedMs: numb
 export type UndoBody = Start & { signal?: string; value?: unknown };
 
 /** Returns the declaration, or why this instance must leave the process alone. */
-function findProcess<Tx>(core: Core<Tx>, { name, version = 0 }: Start): ProcessDeclaration<Tx> | string {
+export function findProcess<Tx>(core: Core<Tx>, { name, version = 0 }: Start): ProcessDeclaration<Tx> | string {
   const declaration = core.processes.get(name);
   if (!declaration) return `this service declares no process ${name}`;
   const own = declaration.options.version ?? 0;

@@ -2,13 +2,22 @@
 import type { Fields } from "./client.js";
 import { isWithinTransaction } from "./context.js";
 import { type Core, describeMissingUrl, isDeclarable, PROCESS_NAME } from "./core.js";
-import { describeFailure } from "./failure.js";
+import { describeFailure, shortenFailure } from "./failure.js";
 import type { FieldsOption } from "./fields.js";
 import { copyValue, type JournalEntry, type Recorded } from "./journal.js";
-import { isName, type Outbox } from "./outbox.js";
+import { isName, type Outbox, type SendOptions } from "./outbox.js";
+import { runForOwner } from "./owner.js";
+import {
+  checkProcesses,
+  type ListedProcess,
+  listProcesses,
+  type ProcessFilter,
+  type ProcessProblem,
+} from "./process-queries.js";
 import type { Run } from "./run.js";
 
 const MAX_ID_BYTES = 120;
+const MISPLACED_HAND_OVER = "takeSteps needs the tx of transaction() or a consumer, and not that of a step or a call";
 
 /** Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`. `fields` lists those of `V`. */
 export type Signal<V, Tx = unknown, Input = unknown> = SignalSettings<V, Tx, Input> & FieldsOption<"fields", V>;
@@ -30,7 +39,7 @@ export interface ProcessOptions<Tx, Input, Result, Signals> {
   /** Undoes what the starting transaction has committed, once, after all else is undone. Its `tx` may call steps. */
   undo?: (tx: Tx, input: Input) => Promise<unknown>;
   /** Is replayed after each wait. It may depend only on its input and on `run`, and have effects only within calls. */
-  run: (run: Run<Tx, NoInfer<Signals>>, input: Input) => Promise<Result>;
+  run: (run: Run<Tx, NoInfer<Signals>, NoInfer<Input>>, input: Input) => Promise<Result>;
 }
 
 export interface ProcessState<Result> {
@@ -49,8 +58,18 @@ export interface ProcessState<Result> {
   error?: string;
   journal: JournalEntry[];
   /** The open position. */
-  current?: { kind: JournalEntry["kind"]; name: string; untilMs?: number };
+  current?: { kind: JournalEntry["kind"] | "restart"; name: string; untilMs?: number };
   signals: Fields[];
+}
+
+export interface StartOptions<Tx> {
+  tx?: Tx | null;
+  businessKey?: string;
+  /**
+   * Hands all steps of the transaction of `tx`, in any service, over to the process. They are then confirmed or
+   * compensated with it, as if that transaction were its first call. One start in a transaction may have this.
+   */
+  takeSteps?: boolean;
 }
 
 export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "DISCARDED" | "FLAGGED";
@@ -64,7 +83,7 @@ export interface Process<Tx, Input, Result, Signals> {
    * The id has up to 120 bytes. Returns false for a repetition, which changes nothing. Fails with `EXISTS` if the id's
    * process has another input, or has been undone.
    */
-  start(id: string, input: Input, options?: { tx?: Tx | null; businessKey?: string }): Promise<boolean | undefined>;
+  start(id: string, input: Input, options?: StartOptions<Tx>): Promise<boolean | undefined>;
   /** Signals with the same name and `signalId` count once. */
   signal<Name extends keyof Signals & string>(
     id: string,
@@ -76,11 +95,34 @@ export interface Process<Tx, Input, Result, Signals> {
   cancel(id: string, options?: { tx?: Tx | null; reason?: string }): Promise<void>;
   /** Returns the progress and the result, and waits up to `waitMs` for the end. An unknown id has `TXN_NOT_FOUND`. */
   readStatus(id: string, waitMs?: number): Promise<ProcessState<Result>>;
+  /** Lists the processes of this name that the cluster still has, the oldest first. */
+  list(filter?: ProcessFilter<keyof Signals & string>): AsyncIterable<ListedProcess>;
+  /**
+   * Replays each open process of the cluster with this code, and returns those that would stop. It makes no call, and
+   * needs no database. Run it before a deployment.
+   */
+  check(): Promise<ProcessProblem[]>;
 }
 
 function checkText(text: string | undefined, what: string): void {
   if (text !== undefined && !(typeof text === "string" && isName(text)))
     throw new RangeError(`${what} needs 1 to 128 bytes without control characters`);
+}
+
+function buildBody(id: string, describeBody: () => Fields): Fields {
+  if (typeof id !== "string" || !isName(id) || Buffer.byteLength(id) > MAX_ID_BYTES)
+    throw new RangeError(`the id of a process needs 1 to ${MAX_ID_BYTES} bytes without control characters`);
+  return { xid: id, ...describeBody() };
+}
+
+/** The rows of one process keep their order. */
+function describeRow(id: string): SendOptions {
+  return { key: `process:${id}`, independent: true };
+}
+
+/** The name of an undo for operators, if its function has one of its own. */
+function nameUndo(undo: { name: string } | undefined): string | undefined {
+  return undo && !["", "undo"].includes(undo.name) ? shortenFailure(undo.name, 128) : undefined;
 }
 
 export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fields> {
@@ -117,6 +159,10 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     return { name, hasUndo: undo !== undefined, harmless: harmless || undefined };
   }
 
+  #writeRow(verb: string, id: string, tx: Tx, describeBody: () => Fields): Promise<string | undefined> {
+    return this.outbox.send(tx, `process:${verb}`, () => buildBody(id, describeBody), describeRow(id));
+  }
+
   /** Writes a row if there is a transaction, and otherwise sends the request and returns its response. */
   async #submit(
     verb: string,
@@ -124,44 +170,50 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     tx: Tx | null | undefined,
     describeBody: () => Fields,
   ): Promise<Fields | undefined> {
-    const buildBody = (): Fields => {
-      if (typeof id !== "string" || !isName(id) || Buffer.byteLength(id) > MAX_ID_BYTES)
-        throw new RangeError(`the id of a process needs 1 to ${MAX_ID_BYTES} bytes without control characters`);
-      return { xid: id, ...describeBody() };
-    };
     if (tx === undefined && isWithinTransaction())
       throw new TypeError(
         `within a transaction, ${verb}() needs the option tx; null there acts at once, whatever follows`,
       );
-    const [url, options] = [`process:${verb}`, { key: `process:${id}`, independent: true }];
     const record = this.core.chooseRecorder();
-    if (tx) await this.outbox.send(tx, url, buildBody, options);
-    else if (record) record(this.outbox.encode(url, buildBody(), options));
-    else return this.core.track(this.core.client.request("POST", `/process/${verb}`, buildBody()));
+    if (tx) await this.#writeRow(verb, id, tx, describeBody);
+    else if (record) record(this.outbox.encode(`process:${verb}`, buildBody(id, describeBody), describeRow(id)));
+    else return this.core.track(this.core.client.request("POST", `/process/${verb}`, buildBody(id, describeBody)));
     return undefined;
   }
 
-  async start(
-    id: string,
-    input: unknown,
-    options: { tx?: Tx | null; businessKey?: string } = {},
-  ): Promise<boolean | undefined> {
-    const { core, name } = this;
-    const response = await this.#submit("start", id, options.tx, () => {
-      if (!core.hasCallbacks && !core.chooseRecorder()) throw new TypeError(describeMissingUrl());
-      checkText(options.businessKey, "a business key");
-      return {
-        name,
-        version: this.options.version,
-        ...core.describeCallback(PROCESS_NAME, id),
-        input: copyValue(input, `the input of the process ${name}`, this.options.fields),
-        hasUndo: this.options.undo !== undefined,
-        signals: [...this.#signals.keys()].map((signal) => this.describeSignal(signal)),
-        businessKey: options.businessKey,
-        owner: core.client.settings.application || undefined,
-      };
+  #describeStart(id: string, input: unknown, businessKey: string | undefined): Fields {
+    const { core, name, options } = this;
+    if (!core.hasCallbacks && !core.chooseRecorder()) throw new TypeError(describeMissingUrl());
+    checkText(businessKey, "a business key");
+    return {
+      name,
+      version: options.version,
+      ...core.describeCallback(PROCESS_NAME, id),
+      input: copyValue(input, `the input of the process ${name}`, options.fields),
+      hasUndo: options.undo !== undefined,
+      undoName: nameUndo(options.undo),
+      signals: [...this.#signals].map(([one, { undo }]) => ({ ...this.describeSignal(one), undoName: nameUndo(undo) })),
+      businessKey,
+      owner: core.client.settings.application || undefined,
+    };
+  }
+
+  async start(id: string, input: unknown, options: StartOptions<Tx> = {}): Promise<boolean | undefined> {
+    const { tx, businessKey, takeSteps } = options;
+    const describeStart = (): Fields => this.#describeStart(id, input, businessKey);
+    if (!takeSteps) return (await this.#submit("start", id, tx, describeStart))?.created as boolean | undefined;
+    if (!tx) throw new TypeError(MISPLACED_HAND_OVER);
+    await runForOwner(this.core.database, tx, "a start with takeSteps", (transaction) => {
+      let marking: Promise<unknown> | undefined;
+      const row = this.#writeRow("start", id, tx, () => {
+        if (!transaction?.handOver) throw new TypeError(MISPLACED_HAND_OVER);
+        const body = { ...describeStart(), takes: transaction.xid };
+        if (!this.core.chooseRecorder()) marking = transaction.handOver();
+        return body;
+      });
+      return Promise.all([row, marking]);
     });
-    return response?.created as boolean | undefined;
+    return undefined;
   }
 
   async signal(
@@ -195,5 +247,13 @@ export class ProcessDeclaration<Tx> implements Process<Tx, unknown, unknown, Fie
     });
     if (state.name !== this.name) throw new TypeError(`${id} is a process ${state.name}, not ${this.name}`);
     return state;
+  }
+
+  list(filter: ProcessFilter = {}): AsyncIterable<ListedProcess> {
+    return listProcesses(this.core.client, this.name, filter);
+  }
+
+  check(): Promise<ProcessProblem[]> {
+    return checkProcesses(this.core, this.name);
   }
 }

@@ -34,6 +34,10 @@ export class Transaction {
   hasBegun = false;
   hasRunStep = false;
   hasConfirms = false;
+  /** Runs with the start of a process that takes its steps. Only an ordinary caller has it. */
+  handOver: (() => Promise<unknown> | undefined) | undefined;
+  /** The joined request has a safe method, so its caller will not claim it. */
+  isSafeRequest = false;
   /** The joined request has arrived before. */
   isRepeated = false;
   /** Work that the cluster cannot undo may have committed. */

@@ -40,6 +40,7 @@ function applyVote(transaction: Transaction, id: string, method: string, status:
     const isSafe = SAFE_METHODS.includes(method);
     if (!isSafe || !mayCommit) transaction.unclaimed.add(id);
     transaction.needsClaims ||= !isSafe;
+    if (!isSafe && transaction.isSafeRequest) transaction.noteWork(); // so this service makes the claim
     return;
   }
   transaction.noteWork(vote.announced);
@@ -124,6 +125,7 @@ function setHeaders(response: ServerResponse, given: unknown): void {
 
 /** Votes when the status is final. Every way to begin a response passes `writeHead()`. */
 export function voteWithStatus(transaction: Transaction, response: ServerResponse): void {
+  transaction.isSafeRequest = SAFE_METHODS.includes(response.req.method ?? "");
   const writeHead = response.writeHead.bind(response);
   response.writeHead = (given: number, ...rest: unknown[]): ServerResponse => {
     const message = typeof rest[0] === "string" ? rest[0] : undefined;

@@ -227,6 +227,17 @@ test("a caller returns at its deadline while no node responds", LIMIT, async (t)
   await pools[0].query("delete from assent_branch where branch = 'cluster 0123456789abcdef'"); // it would prevent pruning
 });
 
+test("the handler of a GET claims its own POST, since nobody claims the GET", LIMIT, async (t) => {
+  const stock = await startService(t, (request, response) => take(null, request).then(() => response.end()));
+  const { take, count } = await declareTake(stock, "behind a GET");
+  // The first copy runs the step, and the second is refused.
+  const repeat = (url, init) => fetch(url, init).then(() => new Response(null, { status: 409, headers: { "assent-begun": "false" } }));
+  const { service, url } = await startService(t, (request, response) =>
+    service.createFetch([stock.url], repeat)(stock.url, { method: "POST" }, request).then(() => response.end()));
+  await assert.rejects(service.transaction((tx) => service.createFetch([url])(url, {}, tx)), { name: "RolledBack" });
+  await waitUntil(t, async () => (await count()) === 5);
+});
+
 test("a streamed response does not hide a step", LIMIT, async (t) => {
   const shop = await startService(t, async (request, response) => {
     const early = request.url === "/early" && take(null, request).catch(doNothing);

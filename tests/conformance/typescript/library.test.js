@@ -131,6 +131,16 @@ test("a stored error keeps its innermost cause, and loses the values that a data
   assert.equal(describeFailure(new Error('the item: "book"')), 'the item: "book"');
 });
 
+test("a check of a deployment refuses concealed values", async (t) => {
+  const view = { name: "order", status: "ACTIVE", input: "***"
+#define PLACEHOLDER_BYTES 3, journal: [], transactions: [{ xid: "order-1" }], next: null };
+  const node = createServer((_, response) => response.end(JSON.stringify({ success: true, data: view })));
+  await once(node.listen(0, "127.0.0.1"), "listening");
+  const service = new Service({ dialect: "postgresql" }, { endpoints: [`127.0.0.1:${node.address().port}`], clusterIdentity: "aa" });
+  t.after(() => service.close().then(() => node.close().closeAllConnections()));
+  await assert.rejects(service.declareProcess("order", { run: assert.fail }).check(), /may not read the values/);
+});
+
 test("printing a service shows no secret", () => {
   const service = new Service({ dialect: "postgresql" }, { endpoints: [], keys: [KEY], token: "the-token", tls: { key: "the-key" } });
   assert.doesNotMatch(inspect(service, { depth: null }) + JSON.stringify(service), new RegExp(`${KEY}|the-token|the-key`));

@@ -10,7 +10,7 @@ import { openShop } from "./shop.js";
 
 const DAY = 86_400_000;
 const FAILURES = { allowFailures: true };
-const { service, book, record, transact, readEvents } = await openShop("driver", "postgresql", { log() {} });
+const { service, book, record, nest, undo, transact, readEvents } = await openShop("driver", "postgresql", { log() {} });
 const node = await useAssent({ beforeEach, after }, service);
 const doNothing = async () => undefined;
 
@@ -36,6 +36,9 @@ const MISTAKES = {
   "a result that is not JSON": [async () => new Date(), /the result of the process must be plain JSON/],
   "a typing error": [(run) => run.slepp(1), /has raised TypeError: run.slepp is not a function/],
   "a function that is no step": [(run, work) => run.step("a", work, null), /step\(\) needs a function that declareStep/],
+  "a wait with two limits": [(run) => run.wait("paid", { timeoutMs: 1, until: 1 }), /but not both/],
+  "a wait for nothing": [(run) => run.waitAny([]), /needs a list of 1 to 16/],
+  "a restart that is not JSON": [(run) => run.restart(new Date()), /the input of the restart must be plain JSON/],
   "a wait within a transaction": [(run) => service.transaction(() => run.wait("paid")), /cannot be within a call or another/],
 };
 
@@ -140,6 +143,18 @@ test("a stored field of a result or a signal that the code lacks stops the proce
   assert.throws(() => service.declareProcess("both", { signals: { paid: { ...paid, harmless: true } } }), /cannot be harmless/);
 });
 
+test("a start takes the steps only if its row commits, and only those of a caller", async () => {
+  functions.set("refuse", () => Promise.reject(new Refused("no")));
+  const start = (id, tx) => trip.start(id, "refuse", { tx, takeSteps: true });
+  await service.transaction((tx) => book("taken", tx).then(() => nest(tx, (inner) => start("taken", inner))));
+  await service.transaction((tx) => book("left", tx).then(() => undo(tx, (inner) => start("left", inner))));
+  await node.awaitIdle(60_000);
+  assert.deepEqual([await readEvents("taken"), await readEvents("left")], [["book", "unbook"], ["book"]]);
+  await assert.rejects(service.transaction((tx) => start("a", tx).then(() => start("b", tx))), /only one start/);
+  await assert.rejects(start("direct"), /takeSteps needs the tx/);
+  assert.match((await runToIdle((run) => run.call("start", (tx) => start("nested", tx)))).error, /takeSteps needs the tx/);
+});
+
 test("a start follows the application's own transaction", async () => {
   functions.set("own", doNothing);
   const starts = { given: (tx, id) => trip.start(id, "own", { tx }), within: (tx, id) => service.withOutbox(tx, () => trip.start(id, "own", { tx })) };
@@ -148,6 +163,7 @@ test("a start follows the application's own transaction", async () => {
     await node.awaitIdle(60_000);
     await assert.rejects(trip.readStatus(id), { code: "TXN_NOT_FOUND" });
     await transact((tx) => start(tx, id));
+    assert.equal((await trip.readStatus(id)).xid, id);
     await node.awaitIdle(60_000);
     assert.deepEqual([(await trip.readStatus(id)).status, await trip.start(id, "own")], ["COMMITTED", false]);
   }

@@ -90,7 +90,10 @@ const OPERATIONS = {
     return run.call(name, work, { retryMs, timeoutMs });
   },
   step: async (run, { name, action, retryMs, timeoutMs }) => (await run.step(name, ACTIONS[action.do], action, { retryMs, timeoutMs })) ?? "stepped",
-  wait: (run, { name, timeoutMs }) => run.wait(name, { timeoutMs }),
+  wait: (run, { name, timeoutMs, untilMs }) => run.wait(name, { timeoutMs, until: untilMs }),
+  waitAny: (run, { names, timeoutMs, untilMs }) => run.waitAny(names, { timeoutMs, until: untilMs }).then(({ name, value }) => `${name}:${value}`),
+  commit: (run, { cancellable }) => run.commit({ cancellable }).then(() => "committed"),
+  restart: (run, { script }, id) => run.restart({ id, script }),
   sleep: (run, { ms, untilMs }) => (untilMs === undefined ? run.sleep(ms) : run.sleepUntil(untilMs)).then(() => "slept"),
   throw: () => Promise.reject(new Error("the process was told to throw")),
   refuse: () => Promise.reject(new Refused("the process was told to refuse")),
@@ -120,7 +123,7 @@ const script = service.declareProcess("script", {
 const describeSagaStep = ({ url, payload }) => ({ actionUrl: url, compensateUrl: url, payload });
 
 const ACTIONS = {
-  "process-start": ({ xid, input }, tx) => script.start(xid, input, { tx }),
+  "process-start": ({ xid, input, businessKey, takeSteps }, tx) => script.start(xid, input, { tx, businessKey, takeSteps }),
   "process-signal": ({ xid, name, value, signalId }, tx) => script.signal(xid, name, value, { tx, signalId }),
   "process-cancel": ({ xid }, tx) => script.cancel(xid, { tx }),
   refuse: () => Promise.reject(new Refused("the action refuses")),
@@ -184,11 +187,17 @@ async function steerProcess(body) {
   return { status, result: result ?? null, position: journal.length };
 }
 
+async function listProcesses(query) {
+  const filter = { businessKey: query.businessKey || undefined, status: query.status || undefined, waitingFor: query.signal || undefined };
+  return Array.fromAsync(script.list(filter), ({ id }) => id);
+}
+
 const makeRoute = (route, status) => (body, request) =>
   route(body, request).then(
     (result) => result ?? {},
     (error) => (console.error(error.message), Promise.reject(Object.assign(new Error(error.message), { status }))),
   );
+const queries = { "/health": async () => ({}), "/processes": listProcesses, "/check-processes": () => script.check() };
 const routes = {
   "/order": makeRoute(placeOrder, 500),
   "/work": makeRoute(work, 422),
@@ -197,4 +206,4 @@ const routes = {
   "/consume": makeRoute(consume, 500),
   "/handle": makeRoute(handle, 500),
 };
-await ROUTERS[choose(Object.keys(ROUTERS), DATABASE_KIND === "postgresql" ? "express" : "fastify")](service, routes, Number(PORT));
+await ROUTERS[choose(Object.keys(ROUTERS), DATABASE_KIND === "postgresql" ? "express" : "fastify")](service, routes, queries, Number(PORT));

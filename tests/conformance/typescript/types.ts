@@ -63,6 +63,15 @@ service.declareProcess("paid", {
 });
 // @ts-expect-error: and so does an input
 service.declareProcess("plain", { run: async (_, input: { seat: number }) => input.seat });
+service.declareProcess("parcel", {
+  signals: { delivered: {} as Signal<number>, lost: {} as Signal<string> },
+  async run(run, round: number) {
+    const arrival = await run.waitAny(["delivered", "lost"], { until: new Date(run.nowMs + 1000) });
+    // @ts-expect-error: the input is a number
+    if (arrival.name === "lost") return run.restart(arrival.value);
+    return run.restart(round + arrival.value);
+  },
+});
 export const ticket: string | undefined = (await trip.readStatus("trip-1")).result;
 await trip.signal("trip-1", "paid", 250);
 // @ts-expect-error: the value is a number
