@@ -93,7 +93,6 @@ public final class StepRunner implements SmartInitializingSingleton {
         this.scope = new StepScope(engine, transactions, databases, entities, engine.isXa() ? settings.findManager() : null);
         this.json = new StepJson(ValueMapper.create(settings.beans));
         this.meters = settings.beans.getBeanProvider(Meters.class).getIfAvailable(() -> Meters.NONE);
-        engine.setCallerCheck(PLAIN_CALLS::explain);
         engine.watchNesting();
         if (engine instanceof LocalEngine local) {
             local.watchManagers(settings.beans, callerRows);
@@ -130,6 +129,7 @@ public final class StepRunner implements SmartInitializingSingleton {
             json.checkTypes(step.method);
             step.dataSource = settings.findDataSource(step.method, !engine.isXa());
             engine.noteStep();
+            engine.setCallerCheck(PLAIN_CALLS::explain); // an application without steps is spared its walks of the stack
         }
     }
 
