@@ -4,8 +4,10 @@ import assent.client.Guard;
 import assent.spring.steps.AssentProcess;
 import assent.spring.steps.CallFailedException;
 import assent.spring.steps.ProcessRun;
+import assent.spring.steps.ReceivedSignal;
 import assent.spring.steps.Signal;
 import assent.spring.steps.SignalTimeoutException;
+import assent.spring.steps.StartOptions;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -44,7 +46,12 @@ class ScriptProcess extends AssentProcess<ScriptProcess.Input, List<String>> {
     void runCommand(String verb, JsonNode command) {
         String xid = command.path("xid").asText();
         switch (verb) {
-            case "start" -> start(xid, Service.JSON.convertValue(command.get("input"), Input.class));
+            case "start" -> {
+                StartOptions options =
+                        command.path("takeSteps").asBoolean() ? new StartOptions().takeSteps() : new StartOptions();
+                start(xid, Service.JSON.convertValue(command.get("input"), Input.class),
+                        command.has("businessKey") ? options.businessKey(command.get("businessKey").asText()) : options);
+            }
             case "signal" -> signal(xid, findSignal(command), command.path("value").textValue(),
                     command.path("signalId").textValue());
             default -> cancel(xid, "the test cancels it");
@@ -78,8 +85,21 @@ class ScriptProcess extends AssentProcess<ScriptProcess.Input, List<String>> {
             case "step" -> Objects.requireNonNullElse(limitRun(run, operation).step(operation.path("name").asText(), String.class,
                     () -> service.getObject().runStep(operation.get("action"))), "stepped");
             case "refuse" -> throw new Guard.Refusal("the process was told to refuse");
-            case "wait" -> operation.has("timeoutMs") ? run.await(findSignal(operation), readDuration(operation, "timeoutMs"))
-                    : run.await(findSignal(operation));
+            case "wait" -> (String) awaitAny(run, operation, findSignal(operation)).value();
+            case "waitAny" -> {
+                ReceivedSignal received = awaitAny(run, operation, operation.path("names").valueStream()
+                        .map(name -> Signal.of(name.asText(), String.class)).toArray(Signal<?>[]::new));
+                yield received.name() + ":" + received.value();
+            }
+            case "commit" -> {
+                if (operation.path("cancellable").asBoolean(true)) {
+                    run.commit();
+                } else {
+                    run.commitIrrevocably();
+                }
+                yield "committed";
+            }
+            case "restart" -> run.restart(new Input(id, operation.path("script").valueStream().toList(), null));
             case "sleep" -> {
                 if (operation.has("untilMs")) {
                     run.sleepUntil(Instant.ofEpochMilli(operation.get("untilMs").asLong()));
@@ -90,6 +110,12 @@ class ScriptProcess extends AssentProcess<ScriptProcess.Input, List<String>> {
             }
             default -> throw new IllegalStateException("the process was told to throw");
         };
+    }
+
+    private static ReceivedSignal awaitAny(ProcessRun run, JsonNode operation, Signal<?>... signals) {
+        return operation.has("timeoutMs") ? run.awaitAny(readDuration(operation, "timeoutMs"), signals)
+                : operation.has("untilMs") ? run.awaitAny(Instant.ofEpochMilli(operation.get("untilMs").asLong()), signals)
+                : run.awaitAny(signals);
     }
 
     private String runCall(ProcessRun run, String id, JsonNode operation) {

@@ -10,7 +10,11 @@ import assent.client.Step;
 import assent.conformance.Journal.Entry;
 import assent.spring.Outbox;
 import assent.spring.steps.CurrentTransaction;
+import assent.spring.steps.ListedProcess;
+import assent.spring.steps.ProcessFilter;
 import assent.spring.steps.ProcessStatus;
+import assent.spring.steps.ProcessStop;
+import assent.spring.steps.Signal;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.MissingNode;
@@ -36,6 +40,7 @@ import org.springframework.http.client.JdkClientHttpRequestFactory;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.util.StringUtils;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestBody;
@@ -143,6 +148,20 @@ class Service {
         } catch (RuntimeException e) {
             return ResponseEntity.unprocessableEntity().body(Map.of("error", e.toString()));
         }
+    }
+
+    @GetMapping("/processes")
+    List<String> listProcesses(String businessKey, String status, String signal) {
+        ProcessFilter filter = new ProcessFilter();
+        filter = StringUtils.hasLength(businessKey) ? filter.businessKey(businessKey) : filter;
+        filter = StringUtils.hasLength(status) ? filter.status(status.split(",")) : filter;
+        filter = StringUtils.hasLength(signal) ? filter.waitingFor(Signal.of(signal, String.class)) : filter;
+        return process.list(filter).map(ListedProcess::id).toList();
+    }
+
+    @GetMapping("/check-processes")
+    List<ProcessStop> checkProcesses() {
+        return process.check();
     }
 
     @PostMapping("/consume")

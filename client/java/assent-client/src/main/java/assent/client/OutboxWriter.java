@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.OwnSql;
 import assent.client.internal.WaitingMessages;
 import assent.client.internal.XaTransaction;
 import assent.client.internal.global.Simulation;
@@ -64,6 +65,7 @@ public final class OutboxWriter {
         /** Null until it has a row. */
         private OutboxTable used;
         private Connection lastConnection;
+        private String lastProcessRow;
 
         private Batch() {
         }
@@ -101,7 +103,23 @@ public final class OutboxWriter {
             }
             lastConnection = connection;
             ordered = true;
-            sendRow(connection, new OutboxMessage(verb, id, request), null, null);
+            lastProcessRow = sendRow(connection, new OutboxMessage(verb, id, request), null, null);
+        }
+
+        /** Not part of the API. Returns the query whether the last of those rows has outlasted all rollbacks to a savepoint. */
+        public OwnSql.Work<Boolean> watchLastRow() throws SQLException {
+            Connection connection = lastConnection;
+            String xid = lastProcessRow;
+            if (used == null) { // a test has recorded it
+                return () -> true;
+            } else if (!GuardRows.isPostgresql(connection)) {
+                String find = "select 1 from " + used.name() + " where xid = ? and url <> 'void:'";
+                return () -> OutboxTable.query(connection, find, xid) != null;
+            }
+            // A sender need not be allowed to read the table, and a local setting has the same fate as the row.
+            OutboxTable.query(connection, "select pg_catalog.set_config('assent.row', ?, true)", xid);
+            return () -> OutboxTable.query(connection, "select 1 where pg_catalog.current_setting('assent.row') = ?", xid)
+                    != null;
         }
 
         private static void requireTransaction(Connection connection) throws SQLException {

@@ -5,6 +5,7 @@ import assent.client.OutboxWriter;
 import assent.client.Payload;
 import assent.client.Saga;
 import assent.client.Step;
+import assent.client.internal.OwnSql;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
 import assent.spring.internal.BootClasses;
@@ -21,6 +22,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.IdentityHashMap;
 import java.util.Map;
+import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -126,6 +128,15 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             return null;
         });
         hooks.scheduleLastStep(null);
+    }
+
+    /** Not part of the API. */
+    @Override
+    public BooleanSupplier watchLastRow() {
+        Hooks hooks = findHooks();
+        OwnSql.Work<Boolean> hasRow =
+                jdbc.execute((ConnectionCallback<OwnSql.Work<Boolean>>) unused -> hooks.batch.watchLastRow());
+        return () -> jdbc.execute((ConnectionCallback<Boolean>) unused -> hasRow.run());
     }
 
     private String writePayload(Object payload) {

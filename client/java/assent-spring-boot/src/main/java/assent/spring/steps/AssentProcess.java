@@ -4,9 +4,11 @@ import assent.spring.internal.processes.CallAttempt;
 import assent.spring.internal.processes.ProcessDeclaration;
 import assent.spring.internal.processes.Processes;
 import java.time.Duration;
+import java.util.List;
 import java.util.Objects;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.util.Assert;
@@ -69,7 +71,12 @@ public abstract class AssentProcess<I, R> {
 
     /** Starts a process with an id of up to 120 bytes. Only a repetition of the same start may use that id again. */
     public void start(String id, I input) {
-        requireBean().start(declaration, id, input);
+        start(id, input, new StartOptions());
+    }
+
+    /** The same with options, such as that it takes over the steps of the thread's transaction. */
+    public void start(String id, I input, StartOptions options) {
+        requireBean().start(declaration, id, input, options.businessKey, options.takesSteps);
     }
 
     /** Sends a signal, which the process keeps until it waits for it. */
@@ -82,7 +89,7 @@ public abstract class AssentProcess<I, R> {
         requireBean().signal(declaration, id, signal.name, value, signalId);
     }
 
-    /** Rolls the process back. If its function has returned, a request gets {@code TXN_DECIDED}, and a row flags it. */
+    /** Rolls the process back. If it is too late for that, a request gets {@code TXN_DECIDED}, and a row flags it. */
     public void cancel(String id, String reason) {
         requireBean().cancel(id, reason);
     }
@@ -95,6 +102,19 @@ public abstract class AssentProcess<I, R> {
     /** The same once the process has ended or needs an operator, or after {@code wait}. It also waits for its start. */
     public ProcessStatus<R> status(String id, Duration wait) {
         return requireBean().fetchStatus(declaration, id, wait);
+    }
+
+    /** The processes of this name that the cluster still has, the oldest first. The stream reads them in pages. */
+    public Stream<ListedProcess> list(ProcessFilter filter) {
+        return requireBean().queries.list(declaration, filter.parameters);
+    }
+
+    /**
+     * Replays each open process of this name with this application's code, and returns those that would stop. It has no effect,
+     * and runs no call. Use it in a test or a release pipeline, before the deployment.
+     */
+    public List<ProcessStop> check() {
+        return requireBean().queries.check(declaration);
     }
 
     /** Spring injects the object itself, whatever proxy the application gets. */

@@ -2,10 +2,13 @@ package assent.spring.steps;
 
 import assent.spring.internal.processes.CallAttempt;
 import assent.spring.internal.processes.Replay;
+import java.lang.reflect.Type;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.concurrent.Callable;
+import java.util.stream.Stream;
 import org.springframework.core.ParameterizedTypeReference;
 import org.springframework.util.Assert;
 
@@ -33,7 +36,7 @@ public final class ProcessRun {
         return replay.xid;
     }
 
-    /** The version that its declaration had at that time. */
+    /** The version that its declaration had at that time, or at its last restart. */
     public int version() {
         return replay.version;
     }
@@ -105,12 +108,32 @@ public final class ProcessRun {
 
     /** Returns the value of the oldest unused signal of this name, however long that takes. */
     public <V> V await(Signal<V> signal) {
-        return replay.await(signal.name, signal.type, Map.of());
+        return awaitAny(signal).valueOf(signal);
     }
 
     /** The same, but it throws {@link SignalTimeoutException} after the timeout. */
     public <V> V await(Signal<V> signal, Duration timeout) {
-        return replay.await(signal.name, signal.type, describeTimeout(timeout));
+        return awaitAny(timeout, signal).valueOf(signal);
+    }
+
+    /** The same, but it throws when the wall clock shows that time. */
+    public <V> V await(Signal<V> signal, Instant limit) {
+        return awaitAny(limit, signal).valueOf(signal);
+    }
+
+    /** Returns the oldest unused one of up to 16 signals, however long that takes. */
+    public ReceivedSignal awaitAny(Signal<?>... signals) {
+        return receive(signals, Map.of());
+    }
+
+    /** The same, but it throws {@link SignalTimeoutException} after the timeout. */
+    public ReceivedSignal awaitAny(Duration timeout, Signal<?>... signals) {
+        return receive(signals, describeTimeout(timeout));
+    }
+
+    /** The same, but it throws when the wall clock shows that time. */
+    public ReceivedSignal awaitAny(Instant limit, Signal<?>... signals) {
+        return receive(signals, describeDate(limit));
     }
 
     public void sleep(Duration duration) {
@@ -119,7 +142,36 @@ public final class ProcessRun {
 
     /** Sleeps until the wall clock shows that time. */
     public void sleepUntil(Instant time) {
-        replay.sleep(Map.of("untilMs", Math.max(1, time.toEpochMilli())));
+        replay.sleep(describeDate(time));
+    }
+
+    /** Makes the work so far final: its confirms run, and a later rollback of the process goes back only to here. */
+    public void commit() {
+        replay.commit(true);
+    }
+
+    /** The same, and the process can no longer be cancelled. A failure that the function does not catch then stops it. */
+    public void commitIrrevocably() {
+        replay.commit(false);
+    }
+
+    /**
+     * Commits, and begins the function again with this input, the same id, the declared version and an empty journal. It does not
+     * return, so write {@code return run.restart(input)}.
+     */
+    public <R> R restart(Object input) {
+        throw replay.restart(input);
+    }
+
+    private ReceivedSignal receive(Signal<?>[] signals, Map<String, Object> limit) {
+        Assert.notEmpty(signals, "signals: a wait needs at least one");
+        Map<String, Type> types = new LinkedHashMap<>();
+        Stream.of(signals).forEach(signal -> types.put(signal.name, signal.type));
+        return replay.await(types, limit);
+    }
+
+    private static Map<String, Object> describeDate(Instant time) {
+        return Map.of("untilMs", Math.max(1, time.toEpochMilli()));
     }
 
     /** A duration that is computed from a date may have passed. */

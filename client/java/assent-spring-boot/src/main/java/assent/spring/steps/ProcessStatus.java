@@ -23,8 +23,8 @@ public record ProcessStatus<R>(String status, String outcome, R result, List<Pos
     /**
      * One operation of the function.
      *
-     * @param kind {@code call}, {@code wait} or {@code sleep}
-     * @param outcome {@code result}, {@code failure}, {@code signal} or {@code timeout}; empty while it is open
+     * @param kind {@code call}, {@code wait}, {@code sleep} or {@code commit}
+     * @param outcome {@code result}, {@code failure}, {@code signal}, {@code timeout} or {@code done}; empty while it is open
      * @param time that of the outcome, or the deadline of an open wait or sleep; or null
      */
     public record Position(String kind, String name, String outcome, Instant time) {

@@ -10,6 +10,8 @@ import assent.client.internal.global.Xids;
 import assent.spring.internal.outbox.ProcessRows;
 import assent.spring.internal.pools.SparePools;
 import assent.spring.internal.steps.CallerLocale;
+import assent.spring.internal.steps.LocalDecision;
+import assent.spring.internal.steps.LocalEngine;
 import assent.spring.internal.steps.StepCallbacks;
 import assent.spring.internal.steps.StepDatabases;
 import assent.spring.internal.steps.StepMethod;
@@ -30,10 +32,12 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.Assert;
 import org.springframework.util.function.SingletonSupplier;
@@ -52,6 +56,7 @@ public final class Processes implements SmartInitializingSingleton {
     private static final long WAIT_MS_MAX = 2500;
     private static final Duration START_PAUSE = Duration.ofMillis(20);
 
+    public final ProcessQueries queries;
     private final StepRunner runner;
     private final AssentClient client;
     private final Map<String, ProcessDeclaration<?, ?>> declared = new ConcurrentHashMap<>();
@@ -61,6 +66,7 @@ public final class Processes implements SmartInitializingSingleton {
     public Processes(StepRunner runner) {
         this.runner = runner;
         this.client = runner.engine.client().failFast(Long.MAX_VALUE);
+        this.queries = new ProcessQueries(runner, client);
         this.slots = SingletonSupplier.of(() ->
                 new Semaphore(SparePools.findSize(runner.settings.findSource(""), DEFAULT_SLOTS), true));
         this.outbox = SingletonSupplier.of(() -> runner.settings.beans.getBeanProvider(ProcessRows.class).getIfUnique(() -> {
@@ -102,7 +108,8 @@ public final class Processes implements SmartInitializingSingleton {
         runner.settings.beans.getBeansOfType(AssentProcess.class);
     }
 
-    public <I> void start(ProcessDeclaration<I, ?> process, String id, I input) {
+    /** {@code businessKey} may be null. */
+    public <I> void start(ProcessDeclaration<I, ?> process, String id, I input, String businessKey, boolean takesSteps) {
         ObjectNode request = describeRequest(id).put("name", process.name).put("version", process.version)
                 .put("url", runner.settings.findUrl() + StepRunner.PATH + NAME).put("hasUndo", process.undo != null)
                 .put("signingKey", runner.transactions.deriveKeys(NAME, id).getFirst());
@@ -119,7 +126,21 @@ public final class Processes implements SmartInitializingSingleton {
         if (!client.application().isEmpty()) {
             request.put("owner", client.application());
         }
-        submit("start", request);
+        if (businessKey != null) {
+            request.put("businessKey", checkId("businessKey", businessKey));
+        }
+        if (takesSteps) {
+            LocalDecision caller = ((LocalEngine) runner.engine).findOrdinaryCaller();
+            if (caller == null || caller.handsOver()) {
+                throw new IllegalTransactionStateException(caller != null ? "only one process can take the steps of a transaction"
+                        : "a start can take the steps only of a transaction that decides them: call it within @Transactional, "
+                                + "and not in a joined request, a step or the call of a process");
+            }
+            submit("start", request.put("takes", caller.transaction.toString()));
+            caller.handOver(outbox.obtain().watchLastRow());
+        } else {
+            submit("start", request);
+        }
     }
 
     public <V> void signal(ProcessDeclaration<?, ?> process, String id, String signal, V value, String signalId) {
@@ -206,10 +227,16 @@ public final class Processes implements SmartInitializingSingleton {
 
     /** Returns false if the instance is too busy. After an exception the callback is to be repeated. */
     public boolean run(String xid, String incarnation, JsonNode body) {
+        return runInContext(runner, body,
+                () -> new Replay(runner, slots.obtain(), xid, incarnation, body).run(declared.get(body.path("name").asText())));
+    }
+
+    /** Runs the work with the tenant and the locale that the start has stored in {@code body}. */
+    static <T> T runInContext(StepRunner runner, JsonNode body, Supplier<T> work) {
         Runnable resetLocale = CallerLocale.restore(body.path("context"));
         try {
             runner.settings.restoreContexts(NAME, body.path("context"));
-            return new Replay(runner, slots.obtain(), xid, incarnation, body).run(declared.get(body.path("name").asText()));
+            return work.get();
         } finally {
             resetLocale.run();
             runner.settings.clearContexts();
@@ -221,9 +248,7 @@ public final class Processes implements SmartInitializingSingleton {
         ProcessDeclaration<?, ?> process = declared.get(body.path("name").asText());
         Assert.isTrue(call.op().equals("compensate"), () -> "a process has no " + call.op());
         Assert.state(findMismatch(process, body) == null, () -> findMismatch(process, body));
-        Runnable resetLocale = CallerLocale.restore(body.path("context"));
-        try {
-            runner.settings.restoreContexts(NAME, body.path("context"));
+        return runInContext(runner, body, () -> {
             DataSource source = runner.settings.findSource("");
             prepareDatabase(runner, source);
             return runner.scope.runAsCaller(source, () -> StepScope.translate(() -> {
@@ -235,10 +260,7 @@ public final class Processes implements SmartInitializingSingleton {
                 }
                 return new StepCallbacks.Outcome(row.verdict(), row.isCompensated());
             }));
-        } finally {
-            resetLocale.run();
-            runner.settings.clearContexts();
-        }
+        });
     }
 
     private <I> void runUndo(ProcessDeclaration<I, ?> process, JsonNode body) {

@@ -7,6 +7,7 @@ import assent.client.internal.ErrorTexts;
 import assent.client.internal.global.FailedStep;
 import assent.spring.internal.steps.StepRunner;
 import assent.spring.steps.CallFailedException;
+import assent.spring.steps.ReceivedSignal;
 import assent.spring.steps.SignalTimeoutException;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
@@ -17,6 +18,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -34,7 +36,7 @@ public final class Replay {
     private final AssentClient client;
     private final String incarnation;
     private final JsonNode body;
-    /** One for each connection of the calls' pool. */
+    /** One for each connection of the calls' pool. Null in a check. */
     private final Semaphore slots;
     /** With the entries of this run. */
     private final List<JsonNode> journal = new ArrayList<>();
@@ -52,6 +54,8 @@ public final class Replay {
     private boolean isStopped;
     /** Why the run has stopped, if the cluster does not know that; or null. */
     private RuntimeException failure;
+    /** Null unless the process cannot go on with this code. */
+    private String stopMessage;
 
     /** Ends the run. It is no exception, so that the function's handlers let it pass. */
     private static final class Stop extends Error {
@@ -99,6 +103,17 @@ public final class Replay {
         return !lacksSlot;
     }
 
+    /** Replays the journal of this state without any effect. Returns why the process would stop, or null. */
+    static String check(StepRunner runner, ProcessDeclaration<?, ?> declared, JsonNode state) {
+        Replay replay = new Replay(runner, null, state.path("xid").asText(), "", state);
+        replay.run(declared);
+        return replay.stopMessage;
+    }
+
+    private boolean isCheck() {
+        return slots == null;
+    }
+
     /** Only a decision undoes the process: a refusal, a failed call or the timeout of a wait. Any other error stops it. */
     private <I, R> void runFunction(ProcessDeclaration<I, R> declared) {
         I input = decode("input of the process " + declared.name, declared.inputType, body.get("input"));
@@ -125,7 +140,7 @@ public final class Replay {
     private void requireEnd(String deed) {
         if (isStopped) {
             throw new Stop();
-        } else if (position < journal.size()) {
+        } else if (findEntry() != null) {
             throw reportMismatch(deed);
         }
     }
@@ -146,7 +161,7 @@ public final class Replay {
     }
 
     private <T> T takeCall(String name, Type type, CallAttempt attempt) {
-        if (!matchEntry("call", Processes.checkName("call", name))) {
+        if (!matchEntry("call", Set.of(Processes.checkName("call", name)))) {
             journal.add(runCall(name, attempt));
         }
         JsonNode entry = journal.get(position);
@@ -157,47 +172,71 @@ public final class Replay {
         return takeValue("result", "result of the call " + name, type);
     }
 
-    public <V> V await(String signal, Type type, Map<String, Object> limit) {
-        if (!matchEntry("wait", signal)) {
+    /** {@code signals} has the types of their values by their names. */
+    public ReceivedSignal await(Map<String, Type> signals, Map<String, Object> limit) {
+        if (!matchEntry("wait", signals.keySet())) {
+            List<Map<String, Object>> declared =
+                    requireFit(() -> signals.keySet().stream().map(name -> process.findSignal(name).describe()).toList());
             Map<String, Object> wait = new HashMap<>(limit);
-            wait.putAll(requireFit(() -> process.findSignal(signal)).describe());
-            beginWait(wait);
+            wait.putAll(declared.size() == 1 ? declared.getFirst() : Map.of("any", declared));
+            addEntry("wait", wait);
         }
         JsonNode entry = journal.get(position);
+        String name = entry.path("name").asText();
         clockMs = entry.path("atMs").asLong();
         if (entry.path("outcome").asText().equals("timeout")) {
             position++;
-            throw new SignalTimeoutException(signal);
+            throw new SignalTimeoutException(String.join(" or ", signals.keySet()));
         }
-        return takeValue("signal", "value of the signal " + signal, type);
+        return new ReceivedSignal(name, takeValue("signal", "value of the signal " + name, signals.get(name)));
     }
 
     public void sleep(Map<String, Object> limit) {
-        if (!matchEntry("sleep", "")) {
-            beginWait(limit);
+        if (!matchEntry("sleep", Set.of(""))) {
+            addEntry("wait", limit);
         }
         clockMs = journal.get(position++).path("atMs").asLong();
     }
 
+    public void commit(boolean isCancellable) {
+        if (!matchEntry("commit", Set.of(""))) {
+            addEntry("commit", Map.of("cancellable", isCancellable));
+        }
+        position++;
+    }
+
+    /** Returns the error that ends the run. */
+    public Error restart(Object input) {
+        matchEntry("restart", Set.of("")); // no journal has such an entry
+        JsonNode encoded =
+                requireFit(() -> runner.json.encodeValue("input of the process " + process.name, process.inputType, input));
+        advance("restart", Map.of("input", encoded, "version", process.version));
+        return stop(null);
+    }
+
     /** Precedes each operation. Returns false beyond the journal. */
-    private boolean matchEntry(String kind, String name) {
+    private boolean matchEntry(String kind, Set<String> names) {
         if (isStopped) {
             throw new Stop();
         }
         Assert.state(Thread.currentThread() == thread && !isCalling,
                 "only the function of a process may call, wait and sleep: neither one of its calls nor another thread");
-        if (position == journal.size()) {
-            return false;
+        JsonNode entry = findEntry();
+        if (entry != null && !(entry.path("kind").asText().equals(kind) && names.contains(entry.path("name").asText()))) {
+            throw reportMismatch("has " + describeOperation(kind, String.join(" or ", names)));
         }
-        JsonNode entry = journal.get(position);
-        if (!entry.path("kind").asText().equals(kind) || !entry.path("name").asText().equals(name)) {
-            throw reportMismatch("has " + describeOperation(kind, name));
-        }
-        return true;
+        return position < journal.size();
     }
 
-    private void beginWait(Map<String, Object> wait) {
-        JsonNode response = advance("wait", wait);
+    /** What the next operation must match, or null. A check has no cluster to compare it with the open wait. */
+    private JsonNode findEntry() {
+        return position < journal.size() ? journal.get(position)
+                : isCheck() && body.at("/current/kind").asText().matches("wait|sleep") ? body.get("current") : null;
+    }
+
+    /** The run ends unless the operation has its outcome at once. */
+    private void addEntry(String operation, Map<String, Object> fields) {
+        JsonNode response = advance(operation, fields);
         if (!response.hasNonNull("entry")) {
             throw stop(null);
         }
@@ -218,7 +257,7 @@ public final class Replay {
     /** Returns the call's entry if it has committed. The function learns of a failure from a later run's journal. */
     private JsonNode runCall(String name, CallAttempt attempt) {
         boolean hasAdvanced = journal.size() > body.path("journal").size();
-        if (hasAdvanced && System.nanoTime() - startNanos > RUN_TIME_MAX.toNanos()) {
+        if (isCheck() || hasAdvanced && System.nanoTime() - startNanos > RUN_TIME_MAX.toNanos()) {
             throw stop(null);
         }
         takeSlot();
@@ -272,8 +311,8 @@ public final class Replay {
 
     /** Stops the run unless the cluster accepts the operation. */
     private JsonNode advance(String operation, Map<String, Object> fields) {
-        if (isStopped) { // the code of a call has swallowed the stop
-            throw new Stop();
+        if (isStopped || isCheck()) { // the code of a call may have swallowed the stop
+            throw stop(null);
         }
         try {
             return post(Map.of(operation, fields));
@@ -308,7 +347,7 @@ public final class Replay {
     }
 
     private Stop reportMismatch(String deed) {
-        JsonNode entry = journal.get(position);
+        JsonNode entry = findEntry();
         return reportChange("at position " + position + ", the journal has "
                 + describeOperation(entry.path("kind").asText(), entry.path("name").asText()) + ", but the code " + deed);
     }
@@ -324,7 +363,8 @@ public final class Replay {
 
     /** The process waits for code that fits it. {@code cause} may be null. */
     private Stop reportStop(String message, Throwable cause) {
-        StepRunner.LOG.log(Level.ERROR, "The process " + xid + " cannot go on: " + message, cause);
+        stopMessage = isStopped ? stopMessage : message;
+        StepRunner.LOG.log(isCheck() ? Level.DEBUG : Level.ERROR, "The process " + xid + " cannot go on: " + message, cause);
         advance("stop", Map.of("message", FailedStep.limitMessage(message)));
         return stop(null);
     }

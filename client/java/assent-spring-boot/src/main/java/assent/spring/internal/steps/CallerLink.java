@@ -81,6 +81,10 @@ final class CallerLink implements TransactionSynchronization {
         return decision == null ? null : decision.transaction;
     }
 
+    LocalDecision findOrdinaryCaller() {
+        return payload != null && callTable == null ? decision : null;
+    }
+
     /** Null unless its end has failed. */
     RuntimeException report() {
         return report;

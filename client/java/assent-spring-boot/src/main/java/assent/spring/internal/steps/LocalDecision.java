@@ -14,6 +14,7 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.BooleanSupplier;
 
 /** A global transaction that the commit of a local one decides. docs/reference/core-protocol.md has the protocol. */
 public class LocalDecision {
@@ -27,6 +28,9 @@ public class LocalDecision {
     private String branch;
     private boolean mayHaveDelegated;
     private boolean hasConfirms;
+    /** Whether the row of a start that takes its steps exists. */
+    private BooleanSupplier hasTakingStart = () -> false;
+    private boolean isHandedOver;
 
     /** What the caller's own database says about its commit. */
     public enum Proof { COMMITTED, ROLLED_BACK, NONE }
@@ -63,9 +67,19 @@ public class LocalDecision {
         return registrar.hasWork();
     }
 
-    /** Whether a step may exist that does not know the query. */
+    /** The steps pass to a process if the row of its start commits, which then proves the commit to the cluster. */
+    public void handOver(BooleanSupplier hasStartRow) {
+        hasTakingStart = hasStartRow;
+    }
+
+    public boolean handsOver() {
+        return hasTakingStart.getAsBoolean();
+    }
+
+    /** Call it just before the commit. Whether a step may exist that does not know the query, or a process is to take them. */
     protected boolean needsDelegation() {
-        return !registrar.isConfirmed();
+        isHandedOver = handsOver();
+        return isHandedOver || !registrar.isConfirmed();
     }
 
     /** Call it after the local transaction has written its row. If it throws, that transaction must not commit. */
@@ -74,6 +88,9 @@ public class LocalDecision {
         fields.put("xid", transaction.toString());
         if (!registrar.incarnation().isEmpty()) {
             fields.put("incarnation", registrar.incarnation());
+        }
+        if (isHandedOver) {
+            fields.put("handOver", true);
         }
         try {
             mayHaveDelegated = true;
@@ -91,7 +108,9 @@ public class LocalDecision {
     /** The local transaction has committed. It waits only for confirms, and returns the error for the application, or null. */
     protected OutcomeUnknownException reportCommit() {
         transaction.recordEnd(true);
-        if (hasConfirms || registrar.hasConfirms()) {
+        if (isHandedOver) {
+            return null;
+        } else if (hasConfirms || registrar.hasConfirms()) {
             String doubt = awaitConfirms();
             return doubt == null ? null : new OutcomeUnknownException("the local transaction has committed, but the cluster "
                     + "cannot vouch for its steps, as after a restore: " + doubt, transaction.toString(), null, null);

@@ -203,6 +203,12 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         link.beginCall(call, payload, database);
     }
 
+    /** Null unless the thread's transaction decides its own steps, and is neither a step nor the call of a process. */
+    public LocalDecision findOrdinaryCaller() {
+        prepareCall(false);
+        return findLink() == null ? null : findLink().findOrdinaryCaller();
+    }
+
     /** The row's last statement is that of the thread's transaction. */
     void finishWith(StepRow row) {
         findLink().setStepRow(row);
