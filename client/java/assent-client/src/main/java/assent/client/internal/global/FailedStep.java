@@ -23,8 +23,13 @@ public record FailedStep(String branch, String message, boolean isRefused) {
 
     /** The beginning of the message, as one printable line. */
     public static String limitMessage(String message) {
+        return limitText(message, MESSAGE_BYTES_MAX);
+    }
+
+    /** The same with another limit. */
+    public static String limitText(String message, int bytes) {
         CharBuffer text = CharBuffer.wrap(UNPRINTABLE.matcher(message).replaceAll(" "));
-        StandardCharsets.UTF_8.newEncoder().encode(text, ByteBuffer.allocate(MESSAGE_BYTES_MAX), true);
+        StandardCharsets.UTF_8.newEncoder().encode(text, ByteBuffer.allocate(bytes), true);
         return text.flip().toString();
     }
 

@@ -1,7 +1,10 @@
 package assent.spring.internal.processes;
 
+import assent.client.internal.global.FailedStep;
 import assent.spring.steps.AssentProcess;
 import java.lang.reflect.Type;
+import java.math.BigDecimal;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.function.BiConsumer;
@@ -11,6 +14,10 @@ import org.springframework.util.Assert;
 
 /** What the bean of a process declares. */
 public final class ProcessDeclaration<I, R> {
+    private static final int LABEL_BYTES_MAX = 128;
+    private static final Map<Type, String> SHAPES = Map.of(String.class, "string", Boolean.class, "boolean", Void.class, "null",
+            Integer.class, "number", Long.class, "number", BigDecimal.class, "number");
+
     public final String name;
     final int version;
     final Class<?> beanClass;
@@ -32,6 +39,14 @@ public final class ProcessDeclaration<I, R> {
         Map<String, Object> describe() {
             return isHarmless ? Map.of("name", name, "hasUndo", false, "harmless", true)
                     : Map.of("name", name, "hasUndo", undo != null);
+        }
+
+        /** The same in a start, with what tells an operator which value to send. A type of the application has no known shape. */
+        Map<String, Object> describeDeclaration() {
+            Map<String, Object> fields = new HashMap<>(describe());
+            fields.put("type", FailedStep.limitText(type.getTypeName().replaceAll("(\\w+[.$])+", ""), LABEL_BYTES_MAX));
+            fields.compute("shape", (field, none) -> SHAPES.get(type));
+            return fields;
         }
     }
 

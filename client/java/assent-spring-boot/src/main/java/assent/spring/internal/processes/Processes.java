@@ -115,7 +115,7 @@ public final class Processes implements SmartInitializingSingleton {
                 .put("signingKey", runner.transactions.deriveKeys(NAME, id).getFirst());
         request.set("input", runner.json.encodeValue("input of the process " + process.name, process.inputType, input));
         ArrayNode signals = request.putArray("signals");
-        process.signals.values().forEach(each -> signals.addPOJO(each.describe()));
+        process.signals.values().forEach(each -> signals.addPOJO(each.describeDeclaration()));
         ObjectNode context = runner.callerRows.describeCaller();
         CallerLocale.store(context);
         if (countBytes(context.toString()) > CONTEXT_BYTES_MAX) {
