@@ -320,7 +320,7 @@ public final class Replay {
             if (e.code().matches("LIMIT|TOO_LARGE|INVALID") && !operation.equals("stop")) {
                 throw reportChange(e.getMessage());
             }
-            throw stop(e.code().matches("CONFLICT|TXN_DECIDED") ? null : e);
+            throw stop(e.code().matches("CONFLICT|TXN_DECIDED|TXN_NOT_FOUND") ? null : e);
         } catch (RuntimeException e) {
             throw stop(e);
         }
