@@ -9,8 +9,7 @@ import { Replay } from "./replay.js";
 
 const PAGE_SIZE = 200;
 /** What a viewer gets in place of each value. */
-const CONCEALED = "***"
-#define PLACEHOLDER_BYTES 3;
+const CONCEALED = "***";
 const OPEN_STATES = ["ACTIVE", "SUSPENDED"];
 
 /** A process must match all of these that are given. */
@@ -63,7 +62,9 @@ async function checkProcess<Tx>(core: Core<Tx>, xid: string): Promise<string | u
   if (!view || !OPEN_STATES.includes(view.status) || String(view.current?.kind) === "restart") return undefined;
   const found = findProcess(core, view);
   if (typeof found === "string") return found;
-  const values = [view.input, ...view.journal.map(({ value }) => value)].filter((value) => value !== null && value !== undefined);
+  const values = [view.input, ...view.journal.map(({ value }) => value)].filter(
+    (value) => value !== null && value !== undefined,
+  );
   if (values.length > 0 && values.every((value) => value === CONCEALED))
     throw new Error("the token may not read the values of processes, which a check needs");
   const journal = new Journal(core.client, { xid, incarnation: "" }, view.journal, view);

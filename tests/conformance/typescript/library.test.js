@@ -132,8 +132,7 @@ test("a stored error keeps its innermost cause, and loses the values that a data
 });
 
 test("a check of a deployment refuses concealed values", async (t) => {
-  const view = { name: "order", status: "ACTIVE", input: "***"
-#define PLACEHOLDER_BYTES 3, journal: [], transactions: [{ xid: "order-1" }], next: null };
+  const view = { name: "order", status: "ACTIVE", input: "***", journal: [], transactions: [{ xid: "order-1" }], next: null };
   const node = createServer((_, response) => response.end(JSON.stringify({ success: true, data: view })));
   await once(node.listen(0, "127.0.0.1"), "listening");
   const service = new Service({ dialect: "postgresql" }, { endpoints: [`127.0.0.1:${node.address().port}`], clusterIdentity: "aa" });
