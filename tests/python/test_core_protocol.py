@@ -27,6 +27,7 @@ from assent._base import call as _call
 from assent._base.keys import derive_sender_key
 from assent._services.propagation import format_query, sign, verify_query
 from assent._base.keys import derive_key
+from assent._databases import postgresql as _postgresql
 from assent._steps import maintenance as _maintenance
 from assent._steps.serving import verify_call
 
@@ -62,7 +63,7 @@ def test_the_vectors_of_a_request():
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
-def test_an_order_adds_five_statements_and_waits_only_for_its_steps(shop, proxy, monkeypatch):
+def test_an_order_adds_one_round_trip_and_waits_only_for_its_steps(shop, proxy, monkeypatch):
     async def order():
         async with shop.decide(business_key="order 17", timeout_ms=500_000):
             await shop.call(shop.saga, 1)
@@ -71,14 +72,16 @@ def test_an_order_adds_five_statements_and_waits_only_for_its_steps(shop, proxy,
     shop.steps._maintenance._probe_url()
     shop.run(order)
     shop.caller.close()  # which waits for the conclusion
-    statements, execute = [], psycopg.Cursor.execute
+    statements, execute, run_script = [], psycopg.Cursor.execute, _postgresql.run_script
     monkeypatch.setattr(psycopg.Cursor, "execute", lambda cursor, sql, *more, **options: (
         statements.append(sql), execute(cursor, sql, *more, **options))[1])
+    monkeypatch.setattr(_postgresql, "run_script", lambda connection, script, is_async: (
+        statements.append(script.decode()), run_script(connection, script, is_async))[1])
     proxy.seen.clear()
     shop.run(order)
     shop.caller.close()
     own = [sql.split()[0] for sql in statements if "account" not in sql and "TimeZone" not in sql]
-    assert own == ["insert", "update", "insert", "update", "insert"]
+    assert own == ["BEGIN;", "with", "BEGIN;", "with", "BEGIN;"]
     assert list_requests(proxy) == ["step", "step", "conclude"]
     stored = shop.caller.request("GET", f"transaction/{shop.tx.xid}")
     assert (stored["status"], stored["businessKey"], stored["timeoutMs"]) == ("COMMITTED", "order 17", 500_000)

@@ -30,11 +30,8 @@ def test_a_response_is_read_whole_or_in_pieces(size):
     assert read(OK.replace(b"OK\r\n", b"OK\r\nconnection: close\r\n"), size)[1] is False
 
 
-def test_only_an_unambiguous_response_bypasses_the_parser():
-    assert http.parse_plain_response(OK) is not None
-    added = b"Content-Length: 3", b"Transfer-Encoding: chunked", b" folded", b"Name: value "
-    for data in OK + b"more", OK[:-1], *(OK.replace(b"OK\r\n", b"OK\r\n%b\r\n" % line) for line in added):
-        assert http.parse_plain_response(data) is None
+def test_a_connection_with_more_than_its_response_is_not_reused():
+    assert read(OK + b"more", 1000) == ((200, {"Content-Length": "2"}, b"{}"), False)
 
 
 def test_an_incomplete_or_malformed_response_is_an_error():

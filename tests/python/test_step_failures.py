@@ -113,3 +113,21 @@ def test_a_refused_commit_without_steps_raises_the_error_of_the_database(shop):
     shop.server.run(f"create table {(table := f'deferred_{shop.order}')} (id int unique deferrable initially deferred)")
     with pytest.raises((test_deciding_callers.IntegrityError, sqlalchemy.exc.IntegrityError)):
         shop.run(work)
+
+
+@for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
+@pytest.mark.parametrize("fault", ["rollback", "constraint"])
+def test_a_commit_that_travels_with_the_guards_statement_fails_as_it_would_alone(shop, fault):
+    async def work(handle):
+        execute = connections["steps"].cursor().execute if shop.is_django else handle.connection().exec_driver_sql
+        execute("rollback; begin" if fault == "rollback" else f"insert into {table} values (1), (1)")
+        execute(f"insert into {table} values (2)")
+        return 1
+
+    shop.server.run(f"create table {(table := f'deferred_{shop.order}')} (id int unique deferrable initially deferred)")
+    shop.inside["tcc"] = work
+    violations = test_deciding_callers.IntegrityError, sqlalchemy.exc.IntegrityError
+    with pytest.raises(assent.Error if fault == "rollback" else violations):
+        shop.run(shop.place)
+    shop.verify(False)
+    assert not shop.server.run(f"select * from {table}")

@@ -24,13 +24,18 @@ def find_keys(key: Key | None) -> list[bytes]:
     return read_keys(key) if key is not None or read_default_key() else []
 
 
+def sign_text(key: bytes, text: str) -> str:
+    """Unlike `hmac.digest()`, it keeps the interpreter's lock, for which the thread would then have to wait again."""
+    return hmac.new(key, text.encode(errors="replace"), "sha256").hexdigest()
+
+
 def derive_key(key: bytes, name: str, branch: str) -> str:
-    return hmac.digest(key, f"assent-step\n{name}\n{branch}".encode(errors="replace"), "sha256").hex()
+    return sign_text(key, f"assent-step\n{name}\n{branch}")
 
 
 def derive_sender_key(key: bytes, xid: str) -> str:
     """The key with which the cluster signs the calls of one message or saga."""
-    return hmac.digest(key, f"assent-sender\n{xid}".encode(errors="replace"), "sha256").hex()
+    return sign_text(key, f"assent-sender\n{xid}")
 
 
 def read_keys(key: Key | None) -> list[bytes]:

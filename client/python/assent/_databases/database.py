@@ -31,6 +31,10 @@ ENDED = (
     "the local transaction failed or ended inside the block: a caught SQL error without a savepoint, a "
     "cancellation, commit, rollback or close, or a switch to another schema or database, which hides the guard's table"
 )
+HIDDEN_TABLE = (
+    "the block has changed its search_path or database, which hides the table of guard rows: restore it before the "
+    "block ends, or give the guard the table as SCHEMA.NAME"
+)
 CLOSED = "the connection is lost or has been closed: it must stay open until its block has ended"
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = (
@@ -158,6 +162,7 @@ class Database:
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
         self._is_ending = False
         self._is_observed = False
+        self.deferred_update = b""  # see `defer_update()`
         self.on_empty_result: Callable[[], object] = int  # called if the running statement changes no row
 
     def _note_result(self, rows: object) -> None:
@@ -176,6 +181,14 @@ class Database:
     async def fetch(self, sql: str, *values: str | int) -> list[Row]:
         async with DiscardOnInterruption(self):
             return await self._fetch(sql, *values)
+
+    async def execute_first(self, sql: str, *values: str | int) -> Row | None:
+        """`execute()` for a statement that may travel with BEGIN.  Its first three columns must be integers."""
+        return await self.execute(sql, *values)
+
+    def defer_update(self, sql: str, *values: str | int) -> bool:
+        """Let an UPDATE travel with COMMIT, which fails unless it changes a row.  False if the driver cannot."""
+        return False
 
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         raise NotImplementedError

@@ -12,7 +12,16 @@ lazy import psycopg2.extensions
 from .._base.blocking import resolve, sleep
 from .._base.scope import warn_once
 from .._errors import Error
-from .database import ENDED, NO_COMMIT, Database, Row
+from .database import (
+    ENDED,
+    HIDDEN_TABLE,
+    MISSING_TABLE,
+    NO_COMMIT,
+    Database,
+    DiscardOnInterruption,
+    Row,
+    read_error_code,
+)
 from .deadlines import alarms
 from .psycopg_hooks import (
     Observer,
@@ -23,6 +32,7 @@ from .psycopg_hooks import (
     install_psycopg_hooks,
     observers,
 )
+from .psycopg_scripts import find_error, format_begin, format_statement, run_script
 
 FIND_HIDDEN_TABLE = (
     "select cast(nspname as text) from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = relnamespace "
@@ -33,6 +43,7 @@ LOCK_WAIT_MS = 5000
 GRACE_SECONDS = 1.0  # a wait that began at the join gets the clearer error of the server's own limit
 # In a failed transaction, COMMIT and PREPARE roll back without an error.  This fails first, in the same round trip.
 UNLESS_FAILED = "select pg_catalog.pg_backend_pid(); "
+REQUIRE_ROW = "with changed as ({} returning 1) select 1 / count(*) from changed"
 
 
 class PostgreSql(Database):
@@ -113,6 +124,39 @@ class Psycopg(PostgreSql):
         has_rows = cursor.pgresult is not None and cursor.pgresult.nfields
         return await resolve(cursor.fetchall()) if has_rows else []
 
+    def _can_run_script(self) -> bool:
+        """To plan a statement costs more than the round trip, so one that can be prepared travels alone."""
+        connection = self.connection
+        is_plain = not connection.closed and not connection.autocommit and not connection.pgconn.pipeline_status
+        return (
+            is_plain and not self._has_prepared_statements() and not self.is_fenced and not connection._num_transactions
+        )
+
+    async def execute_first(self, sql: str, *values: str | int) -> Row | None:
+        if not self._can_run_script() or not self.is_idle():
+            return await self.execute(sql, *values)
+        script = b"%b; %b" % (format_begin(self.connection), format_statement(self.connection, sql, values))
+        async with DiscardOnInterruption(self):
+            result = (await run_script(self.connection, script, self.is_async))[-1]
+            if error := find_error(self.connection, result):
+                raise error
+        self.row_count = result.ntuples
+        return tuple(int(result.get_value(0, column)) for column in range(3)) if result.ntuples else None
+
+    def defer_update(self, sql: str, *values: str | int) -> bool:
+        if can_defer := self._can_run_script() and self.is_undisturbed():
+            self.deferred_update = format_statement(self.connection, REQUIRE_ROW.format(sql), values)
+        return can_defer
+
+    async def _commit_with_update(self) -> None:
+        script, self.deferred_update = b"%b; commit" % self.deferred_update, b""
+        results = await run_script(self.connection, script, self.is_async)
+        if (error := find_error(self.connection, results[-1])) is None:
+            return
+        if len(results) > 1 or self.is_closed():
+            raise error
+        raise Error("CONFLICT", HIDDEN_TABLE if read_error_code(error) in MISSING_TABLE else ENDED) from error
+
     def get_name(self) -> object:
         return "" if self.is_closed() else self.connection.pgconn.db.decode(errors="replace")
 
@@ -190,6 +234,8 @@ class Psycopg(PostgreSql):
             await self._forget_branch()
         elif verb == "commit" and self.has_failed():
             raise Error("CONFLICT", ENDED)
+        elif verb == "commit" and self.deferred_update:
+            await self._commit_with_update()
         elif verb == "commit" and self.is_async and self._has_plain_commit():
             await self.execute(f"{UNLESS_FAILED}commit")  # the statement of another task may precede it
         else:
@@ -208,6 +254,9 @@ class Psycopg2(Psycopg):
             cursor.execute(sql.replace("?", "%s"), values or None)
             self.row_count = cursor.rowcount
             return cursor.fetchall() if cursor.description else []
+
+    def _can_run_script(self) -> bool:
+        return False
 
     def get_name(self) -> object:
         return "" if self.is_closed() else self.connection.info.dbname

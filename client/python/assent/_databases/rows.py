@@ -251,11 +251,14 @@ class Rows:
     def has_compensated(self) -> bool:
         return self._state == CANCELLED
 
-    async def finish(self, result: str | None = None) -> bool:
-        """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
+    async def finish(self, result: str | None = None, may_defer: bool = False) -> bool:
+        """Record that the work has finished.  False: the rows of `enter()` have been rolled back.
+
+        With `may_defer`, the commit may find that out instead.
+        """
         if self._state >= 0:
             return await self.is_unchanged()
-        return await self._replace_state(self._state_key, self._state, -self._state, result)
+        return await self._replace_state(self._state_key, self._state, -self._state, result, may_defer)
 
     async def is_unchanged(self) -> bool:
         """Whether the rows of `enter()` have not been rolled back."""
@@ -299,7 +302,9 @@ class Rows:
             f"finished, and a part may be committed: repair the data, then the state {state} in {self._table}",
         )
 
-    async def _replace_state(self, key: str, old: int, new: int, result: str | None = None) -> bool:
+    async def _replace_state(
+        self, key: str, old: int, new: int, result: str | None = None, may_defer: bool = False
+    ) -> bool:
         """In one round trip.  False: the row does not have the state `old`."""
         database = self._database
         durable = database.DURABLE if old == TRIED else ""  # no other statement has preceded it
@@ -307,9 +312,12 @@ class Rows:
         column, values = ("", ()) if result is None else ("result = ?, ", (result,))
         sql = (
             f"update {self._table} set state = {new:d}, {column}update_time = {database.NOW} "
-            f"where xid = ? and branch = ? and state = {old:d}{returning}"
+            f"where xid = ? and branch = ? and state = {old:d}"
         )
-        found = await database.execute(sql, *values, key, self._call.branch)
+        if may_defer and database.defer_update(sql, *values, key, self._call.branch):
+            self._state = new
+            return True
+        found = await database.execute(sql + returning, *values, key, self._call.branch)
         if is_replaced := found is not None or database.row_count == 1:
             self._state = new
         return is_replaced
@@ -407,12 +415,12 @@ class Rows:
             column, mark, values = ("", "", ()) if result is None else (", result", ", ?", (result,))
             parts = {"state": row.state, "condition": self._condition, "column": column, "mark": mark}
             sql = self._database.UPSERT_IF.format(table=self._table, **parts)
-            found = await self._database.execute(sql, key, self._call.branch, *values)
+            found = await self._database.execute_first(sql, key, self._call.branch, *values)
             if found is None and self._database.row_count == 0:
                 raise OtherTable
         else:
             sql = self._database.UPSERT.format(table=self._table)
-            found = await self._database.execute(sql, key, self._call.branch, *row)
+            found = await self._database.execute_first(sql, key, self._call.branch, *row)
         if found is None and self._database.row_count == 1:  # to read a new row that begins a page would lock a gap
             await self._probe_table(key, row, 1)
             return None

@@ -19,7 +19,7 @@ from .._base.scope import (
     get_transaction,
     warn_once,
 )
-from .._databases.database import ENDED, Database, read_error_code
+from .._databases.database import ENDED, HIDDEN_TABLE, Database, read_error_code
 from .._databases.local import Local, open_local
 from .._databases.mysql import ABORTING_ERRORS
 from .._databases.overwrites import Overwrites
@@ -42,10 +42,6 @@ NOT_DISCARDED = (
 )
 NOT_FIRST = (
     "this call is a repetition, or the compensation of work that has not committed: work only if it is the first"
-)
-HIDDEN_TABLE = (
-    "the block has changed its search_path or database, which hides the table of guard rows: restore it before the "
-    "block ends, or give the guard the table as SCHEMA.NAME"
 )
 KEPT = "work may have stayed: a table has no transactions, or the block has ended its transaction and gone on"
 ENDED_EARLY = (
@@ -148,6 +144,7 @@ class GuardedBlock:
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
     condition = ""  # of its row; `register` may set it
     is_committed = False
+    commits_at_end = False  # no code of the application runs between its end and its commit
     records_refusal = False  # of an action or try
     on_rollback: Callable[[], None] | None = None  # of such a call, if it is not known to be refused
     _is_complete = False  # it has written and ended normally, so an error response does not contradict its commit
@@ -299,7 +296,7 @@ class GuardedBlock:
             warn_once(NOT_DISCARDED)
         has_transaction = await database.has_transaction()
         try:
-            is_finished = await self.rows.finish(result)
+            is_finished = await self.rows.finish(result, self.commits_at_end)
         except Exception as error:
             if database.is_closed():
                 raise

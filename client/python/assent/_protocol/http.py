@@ -1,13 +1,12 @@
 """HTTP/1.1 to the nodes, on connections that are kept open.
 
-The pools of httpx and httpcore would take more CPU time for each request than everything else that a step does, and h11
-alone a fifth of that of an order.  So h11 gets only the responses that differ from a node's usual one.
+The pools of httpx and httpcore would take more CPU time for each request than everything else that a step does.
 """
 
 import asyncio
 import collections
 import contextlib
-import re
+import functools
 import select
 import socket
 import ssl
@@ -24,7 +23,6 @@ IDLE_MAX = 64  # connections to one node
 HEAD_BYTES_MAX = 1 << 16
 RECEIVE_BYTES = 1 << 16
 UNANSWERED = "the connection was closed before a response"
-PLAIN_HEAD = re.compile(rb"HTTP/1\.1 200 OK\r\n((?:[-0-9A-Za-z]++: [!-~][ -~]*+(?<! )\r\n)++)\r\n")
 
 
 class Address(NamedTuple):
@@ -56,28 +54,16 @@ class NotConnected(OSError):
     """Nothing has been sent."""
 
 
-def parse_plain_response(data: bytes) -> Response | None:
-    """None unless `data` is exactly one successful response with a length, which keeps its connection."""
-    if (head := PLAIN_HEAD.match(data)) is None:
-        return None
-    pairs = [line.partition(": ") for line in head[1].decode().splitlines()]
-    headers, content = {name.title(): value for name, _, value in pairs}, data[head.end() :]
-    is_framed = headers.get("Content-Length") == str(len(content)) and "Transfer-Encoding" not in headers
-    is_kept = headers.get("Connection", "keep-alive") == "keep-alive"
-    return Response(200, headers, content) if is_framed and is_kept and len(headers) == len(pairs) else None
-
-
 async def receive_response(method: str, receive: Callable[[], Awaitable[bytes]]) -> tuple[Response, bool]:
     """Also return whether the connection can take another request.  Raises OSError."""
-    if not (data := await receive()):
-        raise ConnectionError(UNANSWERED)
-    if (response := parse_plain_response(data)) is not None:
-        return response, True
     parser = h11.Connection(h11.CLIENT, HEAD_BYTES_MAX)
-    parser.send(h11.Request(method=method, target="/", headers=[("Host", "node")]))  # only for its state
-    parser.send(h11.EndOfMessage())
-    parser.receive_data(data)
+    parser.send(describe_request(method))  # only for its state
     return await read_response(parser, receive), parser.their_state is h11.DONE and not any(parser.trailing_data)
+
+
+@functools.lru_cache(maxsize=16)
+def describe_request(method: str) -> h11.Request:
+    return h11.Request(method=method, target="/", headers=[("Host", "node")])
 
 
 async def read_response(parser: h11.Connection, receive: Callable[[], Awaitable[bytes]]) -> Response:

@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlencode,
 
 from .._base.call import Request, list_targets
 from .._base.json import Encoded
-from .._base.keys import derive_key
+from .._base.keys import derive_key, sign_text
 from .._base.scope import warn_once
 from .._errors import Refused
 from .._steps.declaration import CALLER
@@ -124,7 +124,7 @@ def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
 
 
 def sign_query(key: bytes, xid: str, fields: str) -> str:
-    return hmac.digest(key, f"assent-query\n{xid}\n{fields}".encode(), "sha256").hex()
+    return sign_text(key, f"assent-query\n{xid}\n{fields}")
 
 
 def format_query(query: Query, xid: str, key: bytes) -> str:

@@ -66,7 +66,7 @@ async def enter_guard(
         work = await repeat_if_stale(lambda: open_work(declaration, handle, deadline))
         block = GuardedBlock(work.local, steps._table, make_plain(call))
         work.local.overwrites = overwrites if work.local.has_framework else None
-        block.before_commit = before_commit
+        block.before_commit, block.commits_at_end = before_commit, not work.local.is_in_test
         block.keeps_empty_work = declaration.always_compensates
         block.register = register and functools.partial(register, block)
         try:

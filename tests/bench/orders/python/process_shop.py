@@ -18,6 +18,7 @@ from shop import (
     create_app,
     create_dbos_source,
     create_sessions,
+    declare_step,
     execute,
     format_program,
     open_dbos,
@@ -89,6 +90,15 @@ def open_assent_process(variation, positions):
         for sql in {"three": [RESERVE, CHARGE, INSERT], "calls": [INSERT] * positions, "sleeps": []}.get(variation, [INSERT]):
             run.call(change, run.xid, sql, item)
 
+    @assent.process(steps, assent.Client())
+    def order_in_steps(run, item: int) -> None:
+        for step in one_steps:
+            run.call(step, item, [])
+
+    if variation == "steps":
+        order = order_in_steps
+        one_steps = [declare_step(steps, f"step{number}", sql) for number, sql in enumerate((RESERVE, CHARGE, INSERT))]
+
     def await_end(id, _):
         assert (state := order.status(id, wait=PATIENCE_S)).status == "COMMITTED", state
 
@@ -108,7 +118,7 @@ def open_assent_process(variation, positions):
 def open_dbos_process(variation, _):
     from dbos import DBOS, SetWorkflowID
 
-    if variation == "three":
+    if variation in ("three", "steps"):
         return open_dbos()
     source = create_dbos_source()
 

@@ -168,6 +168,8 @@ class DjangoLocal(Local):
             await super().commit()
             self._has_committed_branch = True
         else:
+            if self.database.deferred_update:  # Django's own commit then finds nothing to send
+                await super().commit()
             async with DiscardOnInterruption(self.database):
                 self._exit_atomic(commits=True)
 

@@ -104,6 +104,11 @@ def inherit_invalidation(pool: Pool, source: Pool) -> None:
     pool._invalidate_time = max(pool._invalidate_time, source._invalidate_time)
 
 
+async def start_adapter(adapter: Any) -> None:
+    """The adapter for asyncpg would begin its transaction only with the first statement."""
+    await adapter._start_transaction()
+
+
 async def call[T](is_async: bool, function: Callable[[], T]) -> T:
     return await util.greenlet_spawn(function) if is_async else function()
 

@@ -32,6 +32,7 @@ from .internals import (
     mute_after_commit,
     mute_empty_commit,
     prepare_commit,
+    start_adapter,
     translate_errors,
     unwrap_handle,
 )
@@ -79,7 +80,7 @@ class AdaptedTransaction:
         self._adapter = adapter
 
     async def start(self) -> None:
-        await util.greenlet_spawn(lambda: self._adapter.cursor().execute("select 1"))
+        await start_adapter(self._adapter)
 
     async def commit(self) -> None:
         await util.greenlet_spawn(self._adapter.commit)
