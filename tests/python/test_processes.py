@@ -18,6 +18,7 @@ from processes import free_ports, until
 from servers import SOURCES
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from test_deciding_callers import Orders
 from test_frameworks import serve_asgi
 from test_steps import Shop as WebShop
 
@@ -413,3 +414,59 @@ def test_bad_declarations_and_arguments_are_refused():
                            (lambda: process.cancel("a\n"), "control characters")]:
         with pytest.raises((TypeError, assent.Error), match=error):
             command()
+
+
+@pytest.mark.parametrize("framework", ["fastapi", "wsgi"])
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_a_start_takes_the_steps_unless_a_savepoint_rolls_it_back(assent_cluster, postgresql, monkeypatch, framework, is_kept):
+    async def check_out():
+        async with web.decide():
+            await web.call(web.saga, 5)
+            savepoint = django.db.transaction.atomic("steps") if web.is_django else web.handle.begin_nested()
+            with contextlib.suppress(KeyError), savepoint:
+                taking.start("one")
+                with pytest.raises(assent.Error, match="only one process"):
+                    taking.start("two")
+                is_kept or {}["it is rolled back"]
+
+    def wait(run):
+        run.wait(GO)
+
+    web = Orders(f"{framework}-psycopg-postgresql", postgresql, find_unused_address())
+    web.caller, wait.__module__ = assent_cluster.client, "test_steps"
+    with web.serve_django() if web.is_django else web.serve_fastapi():
+        monkeypatch.setattr(web.steps, "_is_serving", False)
+        outbox = assent.Outbox(web.caller, "shop")
+        declare = assent.django.process(outbox, using="steps", signals=[GO]) if web.is_django else (
+            assent.process(web.steps, outbox, signals=[GO]))
+        taking = declare(wait).using(take_steps=True)
+        with pytest.raises(assent.Error, match="take_steps needs"):
+            taking.start("direct")
+        web.run(check_out)
+        assent_cluster.wait_until_idle()
+        assert [one.xid for one in taking.list(waiting_for=GO)] == ["one"] * is_kept
+        if is_kept:
+            taking.cancel("one")
+        web.check(web.tx, *(("ROLLED_BACK", 100) if is_kept else ("COMMITTED", 105)))
+
+
+def test_a_synchronous_process_restarts_and_is_checked(shop, assent_cluster):
+    stop, charge, is_changed = assent.Signal("stop", str), shop.step("charge"), False
+
+    @shop.process(signals=[GO, stop])
+    def subscribe(run, month: int) -> str:
+        run.sleep(1) if is_changed else run.call(charge, month)
+        run.commit()
+        signal, reason = run.wait_any(GO, stop, until=run.now + timedelta(days=30))
+        return reason if signal is stop else run.restart(month + 1)
+
+    subscribe.start("one", 1)
+    subscribe.signal("one", GO)
+    assent_cluster.wait_until_idle()
+    assert subscribe.check() == []
+    is_changed = True
+    assert subscribe.check() == [
+        assent.StoppingProcess("one", "at position 0, the journal has a call of charge, but the code has a sleep")]
+    is_changed = False
+    subscribe.signal("one", stop, "moved")
+    assert (subscribe.status("one", wait=60).result, shop.events) == ("moved", ["charge"] * 2)

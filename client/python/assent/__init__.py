@@ -10,8 +10,9 @@ from ._outbox.outbox import AsyncOutbox, Outbox
 from ._participants.guard import AsyncGuard, Guard
 from ._participants.step_messages import StepCall
 from ._processes.declaration import Signal
-from ._processes.process import AsyncProcess, Process, ProcessState, process
-from ._processes.run import AsyncRun, CallFailed, Run, SignalTimeout
+from ._processes.handles import AsyncRun, Run
+from ._processes.process import AsyncProcess, ListedProcess, Process, ProcessState, StoppingProcess, process
+from ._processes.run import CallFailed, SignalTimeout
 from ._protocol.state import State
 from ._steps.removed import removed
 from ._steps.steps import Steps, get_step_id
@@ -37,6 +38,7 @@ __all__ = [
     "Client",
     "Error",
     "Guard",
+    "ListedProcess",
     "Outbox",
     "OutcomeUnknown",
     "Process",
@@ -50,6 +52,7 @@ __all__ = [
     "Step",
     "StepCall",
     "Steps",
+    "StoppingProcess",
     "Transaction",
     "VectorStamp",
     "get_step_id",

@@ -18,6 +18,7 @@ def read_seconds(operation, name):
 def begin_operation(run, id, operation, functions, signals):
     """Return its result, or with asyncio something to await."""
     limits = {"timeout": read_seconds(operation, "timeoutMs"), "retry": read_seconds(operation, "retryMs")}
+    until = datetime.datetime.fromtimestamp(operation["untilMs"] / 1000, datetime.UTC) if "untilMs" in operation else None
     match operation["op"]:
         case "call":
             function = functions["second" if environ.get("CHANGED_CODE") == "1" else operation["name"]]
@@ -27,9 +28,15 @@ def begin_operation(run, id, operation, functions, signals):
         case "refuse":
             raise assent.Refused("the process was told to refuse")
         case "wait":
-            return run.wait(signals[operation["name"]], read_seconds(operation, "timeoutMs"))
-        case "sleep" if "untilMs" in operation:
-            return run.sleep_until(datetime.datetime.fromtimestamp(operation["untilMs"] / 1000, datetime.UTC))
+            return run.wait(signals[operation["name"]], limits["timeout"], until=until)
+        case "waitAny":
+            return run.wait_any(*map(signals.get, operation["names"]), timeout=limits["timeout"], until=until)
+        case "commit":
+            return run.commit(cancellable=operation.get("cancellable", True))
+        case "restart":
+            return run.restart(id, operation["script"])
+        case "sleep" if until:
+            return run.sleep_until(until)
         case "sleep":
             return run.sleep(read_seconds(operation, "ms"))
         case _:
@@ -41,7 +48,9 @@ def make_result(name, operation):
 
 
 def describe_operation(operation, result):
-    return {"sleep": "slept", "step": "stepped"}[operation["op"]] if result is None else result
+    if operation["op"] == "waitAny":
+        return f"{result[0].name}:{result[1]}"
+    return {"sleep": "slept", "step": "stepped", "commit": "committed"}[operation["op"]] if result is None else result
 
 
 def format_question(url):
@@ -79,6 +88,7 @@ def send_command(process, command):
     xid = command["xid"]
     match command["do"].removeprefix("process-"):
         case "start":
+            process = process.using(business_key=command.get("businessKey"), take_steps=command.get("takeSteps", False))
             return process.start(xid, **command["input"])
         case "signal":
             return process.signal(xid, assent.Signal(command["name"], str), command["value"], id=command.get("signalId"))
@@ -86,6 +96,16 @@ def send_command(process, command):
             return process.cancel(xid)
         case _:
             return process.status(xid, wait=command.get("waitMs", 0) / 1000)
+
+
+def list_processes(process, query):
+    """With asyncio, the iterator is asynchronous."""
+    signal = assent.Signal(query["signal"]) if query.get("signal") else None
+    return process.list(business_key=query.get("businessKey") or None, status=query.get("status") or None, waiting_for=signal)
+
+
+def describe_stops(stops):
+    return [{"id": one.xid, "message": one.message} for one in stops]
 
 
 def describe_result(result):

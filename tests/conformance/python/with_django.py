@@ -168,6 +168,14 @@ def command_process(request):
         return JsonResponse({"error": str(error)}, status=422)
 
 
+def list_processes(request):
+    return JsonResponse([one.xid for one in operations.list_processes(script, request.GET)], safe=False)
+
+
+def check_processes(request):
+    return JsonResponse(operations.describe_stops(script.check()), safe=False)
+
+
 def place_order(request):
     body, tx, outcome = json.loads(request.body), None, "committed"
     operations.continue_trace(request.headers)
@@ -225,5 +233,6 @@ def handle(request):
 
 urlpatterns = [path("health", lambda request: JsonResponse({})), path("order", place_order), path("work", work),
                path("consume", consume), path("handle", handle), path("receive", receive), path("process", command_process),
+               path("processes", list_processes), path("check-processes", check_processes),
                path("work-twice", lambda request: assent.django.JoinMiddleware(work)(request))]
 app = get_asgi_application()

@@ -200,6 +200,16 @@ async def command_process(body: dict):
         return fastapi.responses.JSONResponse({"error": str(error)}, 422)
 
 
+@app.get("/processes")
+async def list_processes(request: fastapi.Request):
+    return [one.xid async for one in operations.list_processes(script, request.query_params)]
+
+
+@app.get("/check-processes")
+async def check_processes():
+    return operations.describe_stops(await script.check())
+
+
 @app.get("/health")
 async def report_health():
     return {}

@@ -87,6 +87,9 @@ class CallTransaction(Attempt, DecidedTransaction):
         super().store_result(name, result, kinds)
         self._caller.result = json.dumps({"value": self.result}, separators=(",", ":"))  # ASCII fits each character set
 
+    def _can_hand_over(self, handle: object) -> bool:
+        return False
+
     async def _delegate(self) -> None:
         """The cluster has had the query since the begin."""
         if self._caller.is_announced_wrongly:

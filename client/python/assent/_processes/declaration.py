@@ -1,17 +1,46 @@
 """What a process declares: its function, its signals, and the functions that undo its start and its signals."""
 
 import copy
+import dataclasses
 import inspect
+import typing
+import uuid
 from collections.abc import Callable, Mapping, Sequence
+from decimal import Decimal
 from typing import Any, TypeForm
 
+from .._base.json import name_fields
 from .._errors import Error
+from .._protocol.requests import format_reason
 from .._steps import values as _values
 from .._steps.databases import StepDatabase
 from .._steps.declaration import Declaration, Function, Options, check_name
 from .values import check_size, refuse_sets, store_value
 
 VALUE = "value"  # the parameter of a signal's undo
+LABEL_BYTES_MAX = 128
+SHAPES: dict[object, str] = {
+    type(None): "null",
+    bool: "boolean",
+    **dict.fromkeys((int, float), "number"),
+    **dict.fromkeys((str, Decimal, uuid.UUID, *_values.TIMES), "string"),
+    **dict.fromkeys((tuple, *_values.LISTS), "array"),
+    **dict.fromkeys(_values.MAPPINGS, "object"),
+}
+
+
+def name_label(named: object) -> str | None:
+    """The name of a function or type, as operators see it."""
+    if named is None:
+        return None
+    text = str(named) if typing.get_args(named) else getattr(named, "__name__", type(named).__name__)
+    return format_reason(text).encode()[:LABEL_BYTES_MAX].decode(errors="ignore")
+
+
+def find_shape(kind: Any) -> str | None:
+    """The kind of JSON that all values of this type have."""
+    origin = typing.get_origin(kind) or kind
+    return "object" if dataclasses.is_dataclass(origin) or typing.is_typeddict(origin) else SHAPES.get(origin)
 
 
 class Signal[T = None]:
@@ -39,6 +68,10 @@ class Signal[T = None]:
     def _describe(self) -> dict[str, Any]:
         """As the fields of a request."""
         return {"name": self.name, "hasUndo": self.undo is not None} | ({"harmless": True} if self.harmless else {})
+
+    def _describe_for_operators(self) -> dict[str, str]:
+        kind = self.kind or type(None)
+        return name_fields(undo_name=name_label(self.undo), type=name_label(self.kind), shape=find_shape(kind))
 
     def __repr__(self) -> str:
         return f"Signal({self.name!r})"
@@ -88,6 +121,7 @@ class ProcessDeclaration:
             raise ValueError(f"two signals of the process {self.name} have the same name")
         # By the name of the signal, which is None for the start.
         self.undos: dict[str | None, Undo] = {one.name: Undo(self, one.undo, one) for one in signals if one.undo}
+        self.undo_name = name_label(undo)
         if undo is not None:
             self.undos[None] = Undo(self, undo, None)
 

@@ -3,10 +3,11 @@
 The first three are a row of the outbox in a transaction of the application, and otherwise a request.
 """
 
+import builtins
 import copy
 import dataclasses
 import math
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, Protocol, Self, cast, overload
 
 from .._base import clock
@@ -27,15 +28,23 @@ from .._steps.declaration import PROCESS
 from .._steps.steps import Steps
 from .._transactions.client import AsyncClient, BaseClient, Client
 from .declaration import ProcessDeclaration, Signal
-from .run import AsyncRun, Run
+from .handles import AsyncRun, Run
 from .service import ProcessService
 from .values import CONTEXT_BYTES_MAX, check_id, check_size, restore_floats, store_value
 
+Statuses = str | Sequence[str] | None
+
 ENDED = "COMMITTED", "ROLLED_BACK"
+OPEN = "ACTIVE", "SUSPENDED"
+PAGE_ROWS = 200
 IN_STEP = "a step cannot {} a process, because its rollback could not undo that: let the caller do it"
 UNSHARED = (
     "{0}() is called inside {1}, and would not share its outcome: pass that transaction as in "
     "process.using(session).{0}(), or declare a deliberate request with assent.outside()"
+)
+NOT_TAKEN = (
+    "take_steps needs a start in the local transaction of a block with decided_by, outside any step, call or undo, and "
+    "only one process can take the steps of that block"
 )
 NO_OUTBOX = (
     "{}() in a transaction writes a row of the outbox: declare the process with an Outbox in place of the client, or "
@@ -63,6 +72,21 @@ class ProcessState[T]:
     """The last error, which may be what keeps it from going on."""
 
 
+@dataclasses.dataclass(frozen=True)
+class ListedProcess:
+    xid: str
+    status: str
+    business_key: str
+
+
+@dataclasses.dataclass(frozen=True)
+class StoppingProcess:
+    """An open process that the code of this instance would stop."""
+
+    xid: str
+    message: str
+
+
 class BaseProcess[T]:
     def __init__(self, steps: Steps, declaration: ProcessDeclaration, sender: BaseOutbox[Any] | BaseClient) -> None:
         self.name = declaration.name
@@ -70,6 +94,7 @@ class BaseProcess[T]:
         self._outbox = sender if isinstance(sender, BaseOutbox) else None
         self._transaction: object = None
         self._labels: dict[str, Any] = {}
+        self._takes_steps = False
 
     def using(
         self,
@@ -78,15 +103,19 @@ class BaseProcess[T]:
         business_type: str | None = None,
         business_key: str | None = None,
         owner: str | None = None,
+        take_steps: bool = False,
     ) -> Self:
         """Return this process for the open `transaction`, a SQLAlchemy session or the alias of a Django database.
 
         Its starts, signals and cancellations commit with that transaction.  The keywords label the processes it starts.
+
+        With `take_steps`, a start in a block with `decided_by` takes over all steps of that block.  They are then
+        confirmed or compensated with the process.
         """
         check_fields(labels := name_fields(business_type=business_type, business_key=business_key, owner=owner))
         other = copy.copy(self)
         other._transaction = self._transaction if transaction is None else transaction
-        other._labels = self._labels | labels
+        other._labels, other._takes_steps = self._labels | labels, self._takes_steps or take_steps
         return other
 
     def _find_transaction(self, verb: str) -> object:
@@ -112,6 +141,16 @@ class BaseProcess[T]:
         key = f"process:{check_id('the id of a process', fields['xid'])}"
         if (transaction := self._find_transaction(verb)) is not None and self._outbox is None:
             raise Error("INVALID", NO_OUTBOX.format(verb))
+        scope, takes_steps = current.get(), verb == "start" and self._takes_steps
+        if takes_steps:
+            if (
+                scope is None
+                or scope.step is not None
+                or (tx := scope.tx) is None
+                or not tx._can_hand_over(transaction)
+            ):
+                raise Error("INVALID", NOT_TAKEN)
+            fields["takes"] = tx.xid
         if harness.recording is not None:
             harness.recording._add_command(verb, self.name, fields)
         if transaction is None or self._outbox is None:
@@ -121,6 +160,8 @@ class BaseProcess[T]:
         )
         self._outbox._add_trace(message.fields)
         await self._outbox._write(transaction, message, has_key=True)
+        if takes_steps and scope is not None and scope.tx is not None:
+            scope.tx._note_handover(scope)
         return {}
 
     async def _start(self, xid: str, args: Sequence[Any], options: Mapping[str, Any]) -> bool | None:
@@ -133,7 +174,8 @@ class BaseProcess[T]:
             fields |= {"url": f"{url}/assent/steps/{PROCESS}", "signingKey": derive_key(keys[0], PROCESS, xid)}
         fields["context"] = check_size("the context of the process", context, CONTEXT_BYTES_MAX)
         fields["hasUndo"] = None in declaration.undos
-        fields["signals"] = [signal._describe() for signal in declaration.signals.values()]
+        fields["signals"] = [one._describe() | one._describe_for_operators() for one in declaration.signals.values()]
+        fields |= name_fields(undo_name=declaration.undo_name)
         return (await self._send("start", fields)).get("created")
 
     async def _signal(self, xid: str, signal: Signal[Any], value: object, signal_id: str | None) -> str | None:
@@ -160,6 +202,35 @@ class BaseProcess[T]:
             else:
                 if found["status"] in ENDED or found.get("outcome") == "IN_DOUBT" or not await poll.pause():
                     return self._parse_state(restore_floats(found))
+
+    async def _fetch_page(self, query: dict[str, Any]) -> Sequence[ListedProcess] | None:
+        """Advance `query` to the next page.  None after the last one."""
+        if query.get("after", "") is None:
+            return None
+        page = await self._transport.request("GET", "transactions", query)
+        query["after"] = page.get("next")
+        return [ListedProcess(one["xid"], one["status"], one.get("businessKey") or "") for one in page["transactions"]]
+
+    def _make_query(self, business_key: str | None, status: Statuses, signal: Signal[Any] | None) -> dict[str, Any]:
+        statuses = status if status is None or isinstance(status, str) else ",".join(status)
+        name = None if signal is None else self._declaration.find_signal(signal).name
+        filters = name_fields(business_key=business_key, status=statuses, signal=name)
+        return {"process": self.name, "order": "oldest", "archive": False, "limit": PAGE_ROWS, **filters}
+
+    async def _check(self) -> list[StoppingProcess]:
+        query, service, found = self._make_query(None, OPEN, None), self._steps._processes[self.name], []
+        while (page := await self._fetch_page(query)) is not None:
+            for listed in page:
+                try:
+                    view = restore_floats(await self._transport.request("GET", f"process/{quote(listed.xid)}", {}))
+                except Error as error:
+                    if error.code != "TXN_NOT_FOUND":
+                        raise
+                    continue
+                is_running = view["status"] in OPEN and (view.get("current") or {}).get("kind") != "restart"
+                if is_running and (message := await service.check_function(view)):
+                    found.append(StoppingProcess(listed.xid, message))
+        return found
 
     def _parse_state(self, found: Mapping[str, Any]) -> ProcessState[T]:
         xid, result = found["xid"], None
@@ -196,6 +267,17 @@ class AsyncProcess[**P, T](BaseProcess[T]):
     async def status(self, xid: str, *, wait: float = 0) -> ProcessState[T]:
         return await self._fetch_state(xid, wait)
 
+    async def check(self) -> builtins.list[StoppingProcess]:
+        return await self._check()
+
+    async def list(
+        self, *, business_key: str | None = None, status: Statuses = None, waiting_for: Signal[Any] | None = None
+    ) -> AsyncIterator[ListedProcess]:
+        query = self._make_query(business_key, status, waiting_for)
+        while (page := await self._fetch_page(query)) is not None:
+            for listed in page:
+                yield listed
+
 
 class Process[**P, T](BaseProcess[T]):
     """What `assent.process()` makes of a function.
@@ -219,6 +301,18 @@ class Process[**P, T](BaseProcess[T]):
     def status(self, xid: str, *, wait: float = 0) -> ProcessState[T]:
         """Get its progress, after waiting up to `wait` seconds for its end."""
         return run(self._fetch_state(xid, wait))
+
+    def check(self) -> builtins.list[StoppingProcess]:
+        """Replay the cluster's open processes with this code, without any effect, and return those that would stop."""
+        return run(self._check())
+
+    def list(
+        self, *, business_key: str | None = None, status: Statuses = None, waiting_for: Signal[Any] | None = None
+    ) -> Iterator[ListedProcess]:
+        """Those that match all given filters, from the oldest.  `status` may be several."""
+        query = self._make_query(business_key, status, waiting_for)
+        while (page := run(self._fetch_page(query))) is not None:
+            yield from page
 
 
 class Decorator(Protocol):

@@ -7,13 +7,12 @@ the run raises `Stop` through the function.  The cluster holds all state, so the
 import contextlib
 import datetime
 import functools
-import inspect
 import math
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, NoReturn, cast, overload
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple, NoReturn
 
 from .._base import clock
-from .._base.blocking import call_application, identify_caller, run, shield
+from .._base.blocking import call_application, identify_caller, shield
 from .._base.call import Call
 from .._base.integrations import find_integration
 from .._base.json import name_fields
@@ -35,7 +34,6 @@ from .values import (
     MILLISECOND,
     Duration,
     convert_duration,
-    convert_time,
     refuse_sets,
     restore_floats,
     store_value,
@@ -95,10 +93,18 @@ def inspect_callee(function: Callable[..., Any], passes_handle: bool) -> Callee:
 
 class Operation(NamedTuple):
     kind: str
-    name: str
+    names: tuple[str, ...] = ("",)  # of which its entry has one
 
     def __str__(self) -> str:
-        return {"call": f"a call of {self.name}", "wait": f"a wait for {self.name}"}.get(self.kind, f"a {self.kind}")
+        names = " or ".join(self.names)
+        texts = {"call": f"a call of {names}", "wait": f"a wait for {names}", "end": names}
+        return texts.get(self.kind, f"a {self.kind}")
+
+    def explain_mismatch(self, entry: Mapping[str, Any]) -> str:
+        """Empty if it fits that entry of the journal."""
+        stored = Operation(entry["kind"], (entry.get("name") or "",))
+        fits = stored.kind == self.kind and stored.names[0] in self.names
+        return "" if fits else f"the journal has {stored}, but the code has {self}"
 
 
 class BaseRun:
@@ -121,9 +127,9 @@ class BaseRun:
         self._owner, self._pause_at = identify_caller(), clock.monotonic() + RUN_SECONDS
         self._is_stopped = self._is_busy = False
         self._step_prefix = f"step-{body.get('startId')}"
-        self._rounds = {
-            len(self._journal): body.get("round", 0)
-        }  # by position: the calls of one step that were replaced
+        # By position: how often a call of one step has been replaced.
+        self._rounds = {len(self._journal): body.get("round", 0)}
+        self._current: Mapping[str, Any] | None = None  # in a check: what the process is doing, or else empty
         self._unawaited: dict[object, str] = {}  # the operations that an async function has created and not begun
         self._slots: Slots | None = None  # if it has one of them
         self._is_turned_away = False  # for lack of a slot
@@ -151,7 +157,7 @@ class BaseRun:
             return await self._post(operation)
         except (Error, OutcomeUnknown) as error:
             code = getattr(error, "code", "")
-            if code in REFUSALS and operation.keys() & {"call", "step", "wait", "end"}:
+            if code in REFUSALS and operation.keys() - {"failed", "stop"}:
                 self._stop(f"at position {len(self._journal)}, the cluster has refused the operation: {error}")
             elif code not in OVERTAKEN:
                 log.warning("a run of the process %r has stopped, and is left to the cluster: %s", self.xid, error)
@@ -178,17 +184,27 @@ class BaseRun:
         finally:
             self._is_busy = False
 
-    def _check_position(self, found: object) -> None:
-        """Stop if the journal has something else at the function's position."""
-        if self._position < len(self._journal):
-            entry = self._journal[self._position]
-            if (expected := Operation(entry["kind"], entry.get("name", ""))) != found:
-                self._stop(f"at position {self._position}, the journal has {expected}, but the code has {found}")
+    def _is_new(self, operation: Operation) -> bool:
+        """Whether it is beyond the journal.  Stop if the journal has something else, or if this run is a check."""
+        is_new, current = self._position == len(self._journal), self._current
+        if not is_new and (mismatch := operation.explain_mismatch(self._journal[self._position])):
+            self._stop(f"at position {self._position}, {mismatch}")
+        if is_new and current is not None:
+            mismatch = operation.explain_mismatch(current) if current.get("kind") in ("wait", "sleep") else ""
+            self._stop(mismatch and f"at position {self._position}, {mismatch}")
+        return is_new
 
-    def _take_entry(self, operation: Operation) -> Mapping[str, Any]:
-        self._check_position(operation)
+    def _take_entry(self) -> Mapping[str, Any]:
         self._position += 1
         return self._journal[self._position - 1]
+
+    async def _pass_position(self, operation: Operation, **request: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the entry of a wait, sleep or commit.  Stop until the cluster has one."""
+        if self._is_new(operation):
+            if (entry := (await self._advance(**request)).get("entry")) is None:
+                self._stop()
+            self._journal.append(restore_floats(entry))
+        return self._take_entry()
 
     def _load_value(self, entry: Mapping[str, Any], kind: Any) -> Any:
         try:
@@ -196,19 +212,36 @@ class BaseRun:
         except _values.Mismatch as mismatch:
             self._stop(f"at position {self._position - 1}, the value of {entry['name']} does not fit: {mismatch}")
 
-    async def _wait(self, signal: Signal[Any] | None, **limit: int | None) -> Any:
-        """Without a signal, it sleeps."""
+    async def _sleep(self, limit: Mapping[str, int]) -> None:
         with self._operate():
-            if self._position == len(self._journal):
-                named = signal._describe() if signal else {}
-                if (entry := (await self._advance(wait=named | name_fields(**limit))).get("entry")) is None:
-                    self._stop()
-                self._journal.append(restore_floats(entry))
-            entry = self._take_entry(Operation("wait", signal.name) if signal else Operation("sleep", ""))
+            self.now = EPOCH + (await self._pass_position(Operation("sleep"), wait=limit))["atMs"] * MILLISECOND
+
+    async def _wait(self, given: Sequence[Signal[Any]], limit: Mapping[str, int]) -> tuple[Signal[Any], Any]:
+        if not (signals := {self._declaration.find_signal(one).name: one for one in given}):
+            raise TypeError("wait_any() needs at least one signal")
+        declared = [self._declaration.signals[name]._describe() for name in signals]
+        with self._operate():
+            named = declared[0] if len(declared) == 1 else {"any": declared}
+            entry = await self._pass_position(Operation("wait", (*signals,)), wait={**named, **limit})
             self.now = EPOCH + entry["atMs"] * MILLISECOND
-            if signal is not None and entry["outcome"] == "timeout":
-                raise SignalTimeout(signal.name)
-            return None if signal is None or signal.kind is None else self._load_value(entry, signal.kind)
+            if entry["outcome"] == "timeout":
+                raise SignalTimeout(given[0].name)
+            kind = self._declaration.signals[entry["name"]].kind
+            return signals[entry["name"]], None if kind is None else self._load_value(entry, kind)
+
+    async def _commit(self, cancellable: bool) -> None:
+        with self._operate():
+            await self._pass_position(Operation("commit"), commit={"cancellable": bool(cancellable)})
+
+    async def _restart(self, args: Sequence[Any], options: Mapping[str, Any]) -> NoReturn:
+        with self._operate():
+            try:
+                stored = self._declaration.store_input(args, options)
+            except (Error, TypeError) as error:
+                self._stop(f"at position {self._position}, the process cannot restart: {error}")
+            self._is_new(Operation("restart"))
+            await self._advance(restart={"input": stored, "version": self._declaration.version})
+            self._stop()
 
     async def _call(
         self,
@@ -226,12 +259,13 @@ class BaseRun:
             kind = callee.function.result_type
             if self._position == len(self._journal):
                 callee.function.bind(args, {})
+            if self._is_new(Operation("call", (name,))):
                 if self._committed is not None and clock.monotonic() > self._pause_at:
                     self._stop()
                 fields = name_fields(name=name, timeout_ms=convert_duration(timeout), retry_ms=convert_duration(retry))
                 await self._take_slot()
                 await self._run_call(function, callee, args, fields)
-            if (entry := self._take_entry(Operation("call", name)))["outcome"] == "failure":
+            if (entry := self._take_entry())["outcome"] == "failure":
                 raise CallFailed(name, entry.get("message", ""), bool(entry.get("refused")))
             return self._load_value(entry, kind)
 
@@ -310,17 +344,27 @@ class BaseRun:
             result = await work() if function.is_async else call_application(work)
         except Exception as error:
             if not self._is_stopped and not is_caused_by(error, DECISIONS):
-                log.exception("the process %r has failed, and waits for corrected code", self.xid)
+                log.exception("the function of the process %r has failed", self.xid)
                 self._stop(f"at position {self._position}, the function has raised {describe_error(error)}")
             self._check_progress()
-            self._check_position(f"raised {describe_error(error)}")
+            self._is_new(Operation("end", (f"raised {describe_error(error)}",)))
             return {"failure": describe_error(error)}
         self._check_progress()
-        self._check_position("returned")
         try:
-            return {"result": store_value("the result of the process", result, [function.result_type])}
+            if self._position == len(self._journal):
+                result = store_value("the result of the process", result, [function.result_type])
         except Error as error:
             self._stop(f"at position {self._position}, {error.message}")
+        self._is_new(Operation("end", ("returned",)))
+        return {"result": result}
+
+    async def _check(self, current: Mapping[str, Any]) -> str:
+        """Replay the journal without any effect.  Return why the process would stop, or nothing."""
+        self._current = current
+        with contextlib.suppress(Stop):
+            await self._run_function()
+        self._is_stopped = True
+        return self._misfit
 
     async def _execute(self) -> None:
         try:
@@ -336,124 +380,3 @@ class BaseRun:
             if self._misfit or self._committed is not None:
                 with shield(), contextlib.suppress(Stop):
                     await self._advance(**({"stop": {"message": format_reason(self._misfit)}} if self._misfit else {}))
-
-
-def require_await[F: Callable[..., Coroutine[Any, Any, Any]]](method: F) -> F:
-    """The process stops at its next operation, or at its end, unless this one has begun by then."""
-
-    @inspect.markcoroutinefunction
-    @functools.wraps(method)
-    def call(run: BaseRun, /, *args: Any, **options: Any) -> Coroutine[Any, Any, Any]:
-        async def run_expected() -> Any:
-            del run._unawaited[token]
-            return await method(run, *args, **options)
-
-        run._unawaited[token := object()] = method.__name__
-        return run_expected()
-
-    return cast(F, call)
-
-
-class AsyncRun(BaseRun):
-    """`Run` for asyncio.  Await each operation before the next, and in the function's own task."""
-
-    @overload
-    async def call[*A, T](
-        self,
-        function: Callable[[Any, *A], Awaitable[T]],
-        /,
-        *args: *A,
-        name: str | None = None,
-        timeout: Duration | None = None,
-        retry: Duration | None = None,
-    ) -> T: ...
-    @overload
-    async def call[*A, T](
-        self,
-        function: Callable[[*A], Awaitable[T]],
-        /,
-        *args: *A,
-        name: str | None = None,
-        timeout: Duration | None = None,
-        retry: Duration | None = None,
-    ) -> T: ...
-    @require_await  # type: ignore[misc]  # mypy does not match *A with Any
-    async def call(
-        self,
-        function: Callable[..., Any],
-        /,
-        *args: Any,
-        name: str | None = None,
-        timeout: Duration | None = None,
-        retry: Duration | None = None,
-    ) -> Any:
-        """See `Run.call()`."""
-        return await self._call(function, args, name, timeout, retry)
-
-    @require_await
-    async def wait[T](self, signal: Signal[T], timeout: Duration | None = None) -> T:
-        """See `Run.wait()`."""
-        return cast(T, await self._wait(self._declaration.find_signal(signal), timeout_ms=convert_duration(timeout)))
-
-    @require_await
-    async def sleep(self, duration: Duration) -> None:
-        await self._wait(None, timeout_ms=convert_duration(duration or 0))
-
-    @require_await
-    async def sleep_until(self, time: datetime.datetime) -> None:
-        await self._wait(None, until_ms=convert_time(time))
-
-
-class Run(BaseRun):
-    """The first argument of a process's function.  A duration is a `timedelta`, or a number of seconds."""
-
-    @overload
-    def call[*A, T](
-        self,
-        function: Callable[[Any, *A], T],
-        /,
-        *args: *A,
-        name: str | None = None,
-        timeout: Duration | None = None,
-        retry: Duration | None = None,
-    ) -> T: ...
-    @overload
-    def call[*A, T](
-        self,
-        function: Callable[[*A], T],
-        /,
-        *args: *A,
-        name: str | None = None,
-        timeout: Duration | None = None,
-        retry: Duration | None = None,
-    ) -> T: ...
-    def call(  # type: ignore[misc]
-        self,
-        function: Callable[..., Any],
-        /,
-        *args: Any,
-        name: str | None = None,
-        timeout: Duration | None = None,
-        retry: Duration | None = None,
-    ) -> Any:
-        """Run `function` in a transaction, once, and return its result.
-
-        With SQLAlchemy it gets a session before `args`.  `timeout` limits one attempt, by default to a minute.  A
-        refusal raises `CallFailed`, and so does another failure that has lasted for `retry`, if that is given.
-        `name` stands for the function in the journal, and is by default its own.
-
-        If `function` is a step, without a further decorator, all attempts have the same `get_step_id()` and the
-        arguments of the first, and nothing is compensated between them.
-        """
-        return run(self._call(function, args, name, timeout, retry))
-
-    def wait[T](self, signal: Signal[T], timeout: Duration | None = None) -> T:
-        """Return the value of the oldest such signal that the process has not used, or raise `SignalTimeout`."""
-        return cast(T, run(self._wait(self._declaration.find_signal(signal), timeout_ms=convert_duration(timeout))))
-
-    def sleep(self, duration: Duration) -> None:
-        run(self._wait(None, timeout_ms=convert_duration(duration or 0)))
-
-    def sleep_until(self, time: datetime.datetime) -> None:
-        """`time` needs a zone."""
-        run(self._wait(None, until_ms=convert_time(time)))

@@ -1,9 +1,10 @@
 """Serves the cluster's callbacks for one declared process: its runs, and the undos of its start and its signals."""
 
+import contextlib
 import dataclasses
 import functools
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .._base.call import Call
@@ -13,7 +14,8 @@ from .._protocol.transport import Transport
 from .._steps.callbacks import run_callback
 from .._steps.steps import Steps
 from .declaration import VALUE, ProcessDeclaration
-from .run import AsyncRun, Run
+from .handles import AsyncRun, Run
+from .run import BaseRun
 from .undo import DecidingEnclosure
 
 
@@ -21,15 +23,28 @@ class ProcessService:
     def __init__(self, steps: Steps, declaration: ProcessDeclaration, transport: Transport) -> None:
         self.steps, self.declaration, self.transport = steps, declaration, transport
 
-    async def run_function(self, call: Call, body: Mapping[str, Any]) -> bool:
-        """Return False if the run has found no free connection."""
+    @contextlib.contextmanager
+    def _open_run(self, call: Call, body: Mapping[str, Any]) -> Iterator[BaseRun]:
         declaration, context = self.declaration, body.get("context") or {}
         database = declaration.database
         kind = AsyncRun if declaration.function.is_async else Run
         variables = self.steps._restore_context(context.get("context", {}))
         with enter_scope(None), variables, database.restore_locale(context), database.restore_tenant(context):
-            await (run := kind(self.steps, declaration, self.transport, call, body))._execute()
+            yield kind(self.steps, declaration, self.transport, call, body)
+
+    async def run_function(self, call: Call, body: Mapping[str, Any]) -> bool:
+        """Return False if the run has found no free connection."""
+        with self._open_run(call, body) as run:
+            await run._execute()
         return not run._is_turned_away
+
+    async def check_function(self, view: Mapping[str, Any]) -> str:
+        """Return why this code would stop the process that the cluster shows so, or nothing."""
+        try:
+            with self._open_run(Call(xid=view["xid"], branch="", op="callback"), view) as run:
+                return await run._check(view.get("current") or {})
+        except Error as error:  # its context no longer fits
+            return error.message
 
     async def run_undo(self, call: Call, body: Mapping[str, Any]) -> None:
         if newer := self.declaration.explain_version(body["version"]):

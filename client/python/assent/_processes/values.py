@@ -68,3 +68,10 @@ def convert_time(time: datetime.datetime) -> int:
     if time.utcoffset() is None:
         raise ValueError("the time needs a zone, because the instances of a service may have different ones")
     return max(1, -((EPOCH - time) // MILLISECOND))
+
+
+def convert_limit(timeout: Duration | None, until: datetime.datetime | None) -> dict[str, int]:
+    """As the fields of a wait."""
+    if timeout is not None and until is not None:
+        raise TypeError("a wait takes a timeout or the time until=, and not both")
+    return _json.name_fields(timeout_ms=convert_duration(timeout), until_ms=until and convert_time(until))

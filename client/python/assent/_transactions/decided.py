@@ -23,7 +23,7 @@ from .._base.json import name_fields
 from .._base.scope import Block, Scope, current, enter_scope
 from .._base.single_use import make_context
 from .._databases.database import DISCONNECTIONS, ENDED, Database, read_error_code
-from .._databases.savepoints import check_losses
+from .._databases.savepoints import Effect, check_losses, record_effect
 from .._databases.sql_text import COMMIT, COMMITTING
 from .._errors import Error, OutcomeUnknown, log, wrap_hook_errors
 from .._protocol.conclusions import PATH as CONCLUSION
@@ -68,6 +68,7 @@ class DecidedTransaction(DeferredTransaction):
     _is_claimed = True  # it has no parent
     _has_row = False
     _has_committed_early = False
+    _handover: Effect | None = None  # the row that starts a process with its steps
     _first_due: float | None = None  # stands for the deadline until the transaction has begun
 
     def __init__(self, transport: Transport, fields: Mapping[str, Any], caller: Caller, wait: float) -> None:
@@ -142,6 +143,16 @@ class DecidedTransaction(DeferredTransaction):
     def _get_decider(self) -> object:
         return self._caller.handle if self._is_open else None
 
+    def _is_handed_over(self) -> bool:
+        return self._handover is not None and not self._handover.is_undone
+
+    def _can_hand_over(self, handle: object) -> bool:
+        return self._is_open and handle is not None and self._caller.has_handle(handle) and not self._is_handed_over()
+
+    def _note_handover(self, scope: Scope) -> None:
+        self._handover = Effect("statement", "the start of a process", self._caller.owner)
+        record_effect(scope, self._handover)  # a savepoint may roll it back
+
     def _list_databases(self) -> list[Database]:
         return [self._caller.database]
 
@@ -163,7 +174,8 @@ class DecidedTransaction(DeferredTransaction):
             return
         await self._caller.write_row(self.xid, await self._fetch_cluster(), self._transport)
         self._has_row = True
-        if self.root.has_unconfirmed or self.root.query is None or self._caller.is_announced_wrongly:
+        is_confirmed = self.root.query is not None and not self.root.has_unconfirmed
+        if not is_confirmed or self._caller.is_announced_wrongly or self._is_handed_over():
             await self._delegate()
         self.state = State(self.xid, "PREPARING")
 
@@ -172,8 +184,15 @@ class DecidedTransaction(DeferredTransaction):
         query = self._caller.describe_query()
         fields = {"xid": self.xid, "incarnation": self._incarnation or None, "branch": query.branch}
         fields |= {"query_url": query.url, "signing_key": query.signing_key}
+        hand_over = self._is_handed_over() or None
         delegated = await post_undecided(
-            self._transport, "transaction/delegate", None, self._get_due(), payload=query.payload, **fields
+            self._transport,
+            "transaction/delegate",
+            None,
+            self._get_due(),
+            payload=query.payload,
+            hand_over=hand_over,
+            **fields,
         )
         self._note_begin(delegated.get("incarnation", ""))
         self._has_confirms |= delegated.get("hasConfirms", True)
@@ -236,6 +255,8 @@ class DecidedTransaction(DeferredTransaction):
         """Call it only with proof that the row has committed, or if it needs none."""
         deadline, is_concluded = clock.monotonic() + self._wait, not self._is_begun
         self.state = State(self.xid, "COMMITTED")
+        if self._has_row and self._is_handed_over():  # the row of the start tells the cluster
+            return
         # An application that chooses the xid may repeat the block, which must then find it committed.
         is_awaited = self._has_row and (self._has_confirms or not self.xid.startswith(PREFIX))
         try:

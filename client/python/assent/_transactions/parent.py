@@ -8,7 +8,7 @@ from typing import Any
 from .._base import clock
 from .._base.blocking import is_blocking, is_in_event_loop
 from .._base.call import Call
-from .._base.scope import Block, current
+from .._base.scope import Block, Scope, current
 from .._databases.database import Database
 from .._errors import Error, OutcomeUnknown, log
 from .._protocol.requests import post_undecided
@@ -109,6 +109,13 @@ class Parent:
     def _get_decider(self) -> object:
         """The session or alias whose commit decides it."""
         return None
+
+    def _can_hand_over(self, handle: object) -> bool:
+        """Whether a process that starts in the local transaction of `handle` can take its steps."""
+        return False
+
+    def _note_handover(self, scope: Scope) -> None:
+        """The row of that start has been written."""
 
     @staticmethod
     def _draw_step_branch() -> str:
