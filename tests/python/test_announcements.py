@@ -135,6 +135,20 @@ def test_a_gateway_keeps_the_vote_of_the_request_that_it_forwards(shop, announci
     assert shop.has_order() == (status == 200)
 
 
+@for_kinds(SYNCHRONOUS)
+def test_the_handler_of_a_get_claims_its_further_requests(shop, proxy):
+    async def work():
+        async with shop.decide():
+            assert http.get("/run").headers["Assent-Begun"] != "false"
+
+    app = fastapi.FastAPI()
+    app.get("/run")(lambda: shop.stock.send().status_code)
+    app.add_middleware(assent.fastapi.JoinMiddleware, steps=shop.steps, client=assent.AsyncClient(proxy.url), key=KEY)
+    with serve_asgi(app) as url, create_http(url) as http:
+        shop.run(work)
+    assert list_requests(proxy)[0] == "step"
+
+
 def test_a_delegation_corrects_the_announced_database(assent_client, postgresql):
     def order():
         with orm.Session(engine) as session, assent_client.transaction(decided_by=session, wait=0) as tx:

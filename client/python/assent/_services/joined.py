@@ -127,6 +127,8 @@ class JoinedRequest:
                 block: Any = run_global(kind, transport, 0, GUARD_TABLE, fields, is_joined=True)
                 tx = self.tx = await stack.enter_async_context(block)
                 self.scope = tx._scope
+                if isinstance(tx, DeferredTransaction):
+                    tx.is_safe = self.request.method in SAFE_METHODS
                 await join(tx, stack, after)
                 tx._is_decided_by_caller = self.request.headers.get(DECIDER_HEADER) == "caller"
                 if tx._is_decided_by_caller and not tx._members:

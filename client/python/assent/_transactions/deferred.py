@@ -32,6 +32,7 @@ NEEDS_CLUSTER = "a request to a listed service needs the cluster, unless assent.
 
 class DeferredTransaction(BaseTransaction):
     is_repeated = False
+    is_safe = False  # its method is one that the caller does not claim, such as GET
     root: Root
     _fields: dict[str, Any]  # of its begin
     _lock: threading.Lock
@@ -202,7 +203,8 @@ class DeferredTransaction(BaseTransaction):
 
     async def _vote(self) -> None:
         await super()._vote()
-        if self.root.has_tried:  # or the caller claims this request, which bars the further ones too
+        # Otherwise the caller claims this request, which bars the further ones too.
+        if self.root.has_tried or (self.is_safe and any(self.root.unclaimed.values())):
             await self._claim_requests()
 
     async def _commit(self, wait: float) -> None:
