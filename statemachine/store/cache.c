@@ -165,18 +165,21 @@ struct cache_entry *cache_add_entry(struct cache *cache, struct assent_bytes key
     return e;
 }
 
-struct cache_entry *cache_find_entry(struct cache *cache, struct assent_bytes key)
+static struct cache_entry *look_up_entry(struct cache *cache, struct assent_bytes key)
 {
-    struct keyspace *keyspace = &cache->keyspaces[key.base[0]];
-    if (keyspace->last != NULL && bytes_equal(keyspace->last->key, key))
-        return keyspace->last;
     const uint64_t hash = store_hash(key, 0);
     struct cache_entry *e = *select_bucket(cache, hash);
     while (e != NULL && (e->hash != hash || !bytes_equal(e->key, key)))
         e = e->next;
     if (e != NULL)
-        keyspace->last = e;
+        cache->keyspaces[key.base[0]].last = e;
     return e;
+}
+
+struct cache_entry *cache_find_entry(struct cache *cache, struct assent_bytes key)
+{
+    struct cache_entry *last = cache->keyspaces[key.base[0]].last;
+    return last != NULL && bytes_equal(last->key, key) ? last : look_up_entry(cache, key);
 }
 
 struct cache_entry *cache_step_entry(struct cache_entry *e, bool forward)
@@ -224,11 +227,23 @@ static void note_miss(struct cache *cache, struct assent_bytes key)
 
 /* ---- reads and writes ---- */
 
+/* A command uses the same record many times in a row.  Recognizing it needs no copy of the key. */
+static struct cache_entry *match_last_entry(const struct cache *cache, unsigned keyspace,
+                                            struct assent_bytes key)
+{
+    assert(keyspace < KEYSPACE_NR);
+    struct cache_entry *e = cache->keyspaces[keyspace].last;
+    return e != NULL && bytes_equal((struct assent_bytes){e->key.base + 1, e->key.size - 1}, key) ? e : NULL;
+}
+
 struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key)
 {
     struct full_key full;
+    const struct cache_entry *e = match_last_entry(cache, keyspace, key);
+    if (e != NULL)
+        return e->value;
     key = full_key_make(&full, keyspace, key);
-    const struct cache_entry *e = cache_find_entry(cache, key);
+    e = look_up_entry(cache, key);
     if (e != NULL)
         return e->value;
     if (is_vacant(cache->keyspaces[keyspace].vacancy, key))
@@ -294,11 +309,12 @@ void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, 
 {
     struct full_key full;
     assert(cache->snapshot == NULL);
-    key = full_key_make(&full, keyspace, key);
+    struct cache_entry *e = match_last_entry(cache, keyspace, key);
     struct keyspace *k = &cache->keyspaces[keyspace];
-    struct cache_entry *e = cache_find_entry(cache, key);
+    if (e == NULL)
+        e = look_up_entry(cache, full_key_make(&full, keyspace, key));
     if (e == NULL) {
-        e = create_entry(cache, key);
+        e = create_entry(cache, view_key(&full));
         e->stored = may_exist;
         e->dirty = true;
         link_entry(cache, e);
@@ -311,7 +327,7 @@ void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, 
         cache->staged_bytes -= measure_entry(e);
     }
     if (value != NULL && e->value == NULL && k->seeks != NULL)
-        seeks_note_key(k->seeks, key);
+        seeks_note_key(k->seeks, e->key);
     cache->dirty_bytes -= measure_entry(e);
     value_drop(e->value);
     e->value = value;

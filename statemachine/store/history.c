@@ -164,6 +164,27 @@ static void write_record(struct history *h, const struct location *at, struct va
     cache_set(h->cache, KEYSPACE_HISTORY + STORE_TXNS, at->group, both, old.size > 0);
 }
 
+/* Most changes are to a joined group that keeps some rows.  Its new value is written in one pass. */
+static void write_change(struct history *h, const struct location *at, const struct record_change *change)
+{
+    const struct assent_bytes old = view_value(at->holder);
+    const size_t size = record_measure_change(change);
+    if (!has_kind(old, RECORD_JOINED) || size == 1) {
+        write_record(h, at, record_apply_change(&h->values, change));
+        return;
+    }
+    struct value *both = value_create(&h->values, old.size - at->record.size + size);
+    struct row_writer w = {both->bytes, 0, both->size};
+    row_put_u8(&w, RECORD_JOINED);
+    if (at->table == STORE_BRANCHES)
+        record_put_row(&w, nothing, select_record(old, STORE_TXNS));
+    row_put_u32(&w, (uint32_t)size); /* the head of a row without a suffix */
+    record_write_change(&w, change);
+    if (at->table == STORE_TXNS)
+        record_put_row(&w, nothing, select_record(old, STORE_BRANCHES));
+    cache_set(h->cache, KEYSPACE_HISTORY + STORE_TXNS, at->group, both, true);
+}
+
 /* ---- spilled groups ---- */
 
 static void write_row_count(struct history *h, const struct location *at, uint64_t rows)
@@ -251,7 +272,7 @@ static struct measure change_grouped_row(struct history *h, const struct locatio
             return absent;
         if (value == NULL ||
             (value->size <= SMALL_BYTES_MAX && record_measure_change(&change) <= PACKED_BYTES_MAX)) {
-            write_record(h, at, record_apply_change(&h->values, &change));
+            write_change(h, at, &change);
             return old;
         }
         rows = spill_record(h, at);

@@ -54,6 +54,7 @@ struct record_change {
     const struct assent_bytes *value;
 };
 size_t record_measure_change(const struct record_change *change);
+void record_write_change(struct row_writer *w, const struct record_change *change);
 /* Gives the new record; NULL: it has no rows. */
 struct value *record_apply_change(const struct values *values, const struct record_change *change);
 
