@@ -447,6 +447,29 @@ def check_isolated_copy(pg, participant):
         assert not select.select([trap], [], [], 0)[0], "the copy has connected"
 
 
+def check_processes(pg, participant):
+    """A process that ended after the backup does not run again, whatever the operator decides."""
+    backup = str(pg.folder / "processes")
+    ends = {"shipped": {"result": 1}, "failed": {"failure": "no stock"}}
+    with Cluster(BUILD) as cluster:
+        cluster.register(pg.address)
+        enable(cluster, "processes")
+        for xid in ends:
+            cluster.call("POST", "/process/start", {"xid": xid, "name": "order", "url": participant.url, "signingKey": 32 * "k"})
+        cluster.await_archived()
+        cluster.ctl("snapshot", "save", backup, check=True)
+        for xid, end in ends.items():
+            cluster.call("POST", "/process/advance", {"xid": xid, "position": 0, "end": end})
+            cluster.await_end(xid)
+        cluster.await_archived()
+    with Cluster(BUILD, backup=backup) as cluster:
+        for xid in ends:
+            assert cluster.call("GET", f"/transaction/status/{xid}")["status"] == "SUSPENDED"
+            assert cluster.send("POST", f"/api/v1/transaction/{xid}/settle", {"decision": "continue", **WHY})[0] == 409
+            cluster.await_end(xid)
+        assert [cluster.call("GET", f"/transaction/status/{xid}")["status"] for xid in ends] == ["COMMITTED", "ROLLED_BACK"]
+
+
 def check_decisions(pg, participant):
     """What the lost cluster decided and archived after the backup stays decided."""
     url, backup = participant.url, str(pg.folder / "decisions")
