@@ -46,8 +46,8 @@ const char *broker_url_parse_properties(struct assent_bytes query, struct broker
 /* RabbitMQ closes the channel unless such a header is an array. */
 bool broker_is_routing_header(struct assent_bytes name);
 #define BROKER_ROUTING_HEADER_ERROR "RabbitMQ reserves the headers CC and BCC for routing; choose other names"
-/* Does it ask RabbitMQ's delayed message plugin for a delay?  The plugin confirms a message when it stores it,
- * and drops it silently if no queue takes it later. */
+/* Does it ask RabbitMQ's delayed message plugin for a delay?  The plugin confirms a message when it stores
+ * it, and drops it silently if no queue takes it later. */
 bool broker_is_delay_header(struct assent_bytes name, struct assent_bytes value);
 #define BROKER_DELAY_HEADER_ERROR "RabbitMQ can lose a message with x-delay; use the field delayMs instead"
 

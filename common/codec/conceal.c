@@ -242,8 +242,8 @@ static bool is_text(const struct codec_node *map, const char *key, const char *t
     return bytes_equal(codec_as_bytes(codec_get(map, key)), bytes_of(text));
 }
 
-/* The rule for the text under `key`.  `parent` is the key of the map, or of its list.  The last error of an outbox
- * table or of the archive is no application's. */
+/* The rule for the text under `key`.  `parent` is the key of the map, or of its list.  The last error of an
+ * outbox table or of the archive is no application's. */
 static shorten_fn choose_rule(struct assent_bytes parent, const struct codec_node *map,
                               struct assent_bytes key)
 {

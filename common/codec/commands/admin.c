@@ -196,8 +196,7 @@ static const struct field query_identities_fields[] = {
 };
 static const struct field tick_fields[] = {END};
 static const struct field session_close_fields[] = {END};
-static const struct field test_wipe_fields[] = {
-    [TEST_WIPE_DEVELOPMENT] = BOOL("development", 0), END};
+static const struct field test_wipe_fields[] = {[TEST_WIPE_DEVELOPMENT] = BOOL("development", 0), END};
 static const struct field query_settings_fields[] = {END};
 static const struct field query_call_limits_fields[] = {END};
 

@@ -13,8 +13,8 @@
 /* A row above this is parked unread.  Two of them in base64 must fit ROWS_BYTES_MAX. */
 #define RELAY_BATCH_BYTES (ASSENT_PAYLOAD_BYTES_MAX + 256u * 1024)
 
-/* After a quota has refused a start, a sweep makes so many waiting ones ready, and each further sweep twice as
- * many. */
+/* After a quota has refused a start, a sweep makes so many waiting ones ready, and each further sweep twice
+ * as many. */
 static constexpr uint32_t RELAY_RELEASED_MIN = 8;
 
 #define RELAY_FOREIGN_ERROR                                                                                  \

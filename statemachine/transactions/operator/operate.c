@@ -349,7 +349,8 @@ static int correct_query(struct apply *a, struct assent_bytes xid)
     const struct assent_bytes url = arg_bytes(a->command, TXN_CORRECT_URL);
     if (arg_present(a->command, TXN_CORRECT_PAYLOAD) || arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64) ||
         (arg_present(a->command, TXN_CORRECT_URL) && !bytes_have_prefix(url, bytes_of("http"))))
-        return refuse(a, ASSENT_INVALID, "the query of a caller can only get another http:// or https:// URL");
+        return refuse(a, ASSENT_INVALID,
+                      "the query of a caller can only get another http:// or https:// URL");
     struct txn_callback query = txn_callback_load(a->txn, xid);
     query.url = url.size > 0 ? url : query.url; /* a preview has none */
     txn_callback_put(a->txn, xid, &query);

@@ -213,18 +213,15 @@ static void keys_and_traces_belong_to_members(void **)
 static void a_long_trace_context_is_dropped(void **)
 {
     static char body[200'000];
-    (void)snprintf(
-        body, sizeof body,
-        OF(STEP_WITH("14", "a", ",'traceparent':'" TRACE "','tracestate':'a=%040000d'") "," STEP_WITH(
-            "15", "a",
-            ",'traceparent':'%040000d'") "," STEP_WITH("16",
-                                                       "a','traceparent':'" TRACE "','tracestate':'a=%0511d",
-                                                       "") "," STEP_WITH("17", "a','traceparent':'%0129d",
-                                                                         "") "," KEYED("18", "a",
-                                                                                       "%0129d") "," STEP("1"
-                                                                                                          "9",
-                                                                                                          "a")),
-        0, 0, 0, 0, 0);
+    /* clang-format off */
+    (void)snprintf(body, sizeof body,
+                   OF(STEP_WITH("14", "a", ",'traceparent':'" TRACE "','tracestate':'a=%040000d'") ","
+                      STEP_WITH("15", "a", ",'traceparent':'%040000d'") ","
+                      STEP_WITH("16", "a','traceparent':'" TRACE "','tracestate':'a=%0511d", "") ","
+                      STEP_WITH("17", "a','traceparent':'%0129d", "") ","
+                      KEYED("18", "a", "%0129d") "," STEP("19", "a")),
+                   0, 0, 0, 0, 0);
+    /* clang-format on */
     expect_members(send_batch(0, NULL, body), "200 200 200 200 400:INVALID 200", "Idempotency-Key takes");
     expect_transaction("14", NULL, 200, "\"traceparent\":\"" TRACE "\"");
     expect_transaction("15", NULL, 200, "\"traceparent\":\"\"");
