@@ -222,6 +222,7 @@ def the_check_of_a_deployment_lists_what_would_stop_and_has_no_effect(shop, _):
     with contextlib.ExitStack() as deployment:
         for id in ids:
             await_waiting(shop, id, 2)
+            until(lambda id=id: any("wait" in advance for advance in list_advances(shop, id)), "the proxy records the wait")
             fields = {"input": {"id": id, "script": scripts[id]}} if id in scripts else {"version": 2}
             deployment.enter_context(change_view(shop, id, **fields))
         advances = [len(list_advances(shop, id)) for id in ids]
