@@ -36,7 +36,7 @@ add_test(NAME python_steps_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests
 set_tests_properties(python_steps_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
     FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${PLAIN_BUILD}/python/wheels;PIP_COMPILE=0")
 
-add_test(NAME processes_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
-    ${PLAIN_BUILD} docs/tutorial/processes.md)
-set_tests_properties(processes_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
+add_test(NAME processes_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/order_process.py ${CMAKE_SOURCE_DIR}
+    ${PLAIN_BUILD})
+set_tests_properties(processes_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration" SKIP_RETURN_CODE 77
     FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${PLAIN_BUILD}/python/wheels;PIP_COMPILE=0")
