@@ -286,6 +286,9 @@ def the_owner_can_dump_its_database(cluster, pg):
     def dump():
         return pg.run_program(f"{POSTGRESQL}/pg_dump", *pg.login("keeper"), "kept")
 
+    pg.stop()
+    pg.settings.remove("max_prepared_transactions=0")  # only then does a test create the table of guard rows
+    pg.start()
     pg.execute("create role keeper login; create role guest login; create role stranger login;"
                "create database kept owner keeper; grant create on database kept to guest")
     pg.execute("create schema guest", "kept", "guest")
