@@ -8,7 +8,8 @@
  *   - sends requests for pre-votes, which tell its peers where its log ends, but cannot be elected.
  * It follows any leader as usual.  Once every other voter has sent it a request for a vote, the bound falls
  * to the most recent of their logs, if that is behind it.  A voter that has lost its data (volume.h) counts
- * as an empty log.  Only the original bound is stored, so a restart begins anew.
+ * as an empty log, whatever its earlier requests said.  Only the original bound is stored, so a restart
+ * begins anew.
  *
  * Safety.  With the original bound the node votes exactly as it would with the record, so Raft's argument
  * holds.  Lowering it loses no committed entry that an intact log holds:
@@ -36,10 +37,14 @@
 struct core;
 struct raft_message;
 
+struct discard_candidate {
+    uint64_t id;
+    struct log_end end; /* by its latest request */
+};
+
 struct discard {
     struct log_end bound;
-    struct log_end newest; /* of the logs of `candidates` */
-    uint64_t candidates[ASSENT_NODES_MAX];
+    struct discard_candidate candidates[ASSENT_NODES_MAX];
     uint32_t candidates_n;
 };
 

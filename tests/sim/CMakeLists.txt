@@ -60,7 +60,7 @@ set_tests_properties(sim_broker_steps PROPERTIES TIMEOUT 300 LABELS sim)
 add_test(NAME sim_waits COMMAND assent-sim --from 5000 --seeds 40)
 set_tests_properties(sim_waits PROPERTIES TIMEOUT 300 LABELS sim)
 # In half of these, processes run.
-add_test(NAME sim_processes COMMAND assent-sim --from 7010 --seeds 30)
+add_test(NAME sim_processes COMMAND assent-sim --from 7000 --seeds 30)
 set_tests_properties(sim_processes PROPERTIES TIMEOUT 300 LABELS sim)
 add_test(NAME sim_repeats COMMAND assent-sim --seed 4711)
 # A machine burns while its leader, which nobody knows yet, takes another voter out.

@@ -301,6 +301,35 @@ static void it_elects_a_holder_without_the_third_node(void **state)
     cluster_close(c);
 }
 
+static void it_waits_for_no_holder_whose_volume_was_emptied(void **state)
+{
+    (void)state;
+    struct cluster *c = start_cluster(3, 0);
+    const uint64_t committed = cluster_committed(c), term = cluster_committed_term(c, committed);
+    for (uint32_t id = 1; id <= 3; id++)
+        cluster_crash(c, id);
+    cluster_disk_entry(c, 1, term);
+    cluster_disk_entry(c, 2, term);
+    cluster_discard_record(c, 2, committed);
+    cluster_start(c, 1);
+    cluster_start(c, 2);
+    run(c, 20); /* they exchange their reports */
+    struct message m = {.type = MESSAGE_RAFT, .from = 1};
+    m.raft.raft = (struct raft_message){.type = RAFT_REQUEST_VOTE,
+                                        .request_vote = {.version = 2,
+                                                         .term = term + 1,
+                                                         .candidate_id = 1,
+                                                         .last_log_index = committed + 1,
+                                                         .last_log_term = term,
+                                                         .pre_vote = true}};
+    cluster_deliver(c, 2, &m);
+    restart_empty(c, 1);
+    cluster_start(c, 3);
+    commit(c, 1);
+    assert_rejoins(c, 1);
+    cluster_close(c);
+}
+
 /* Every node has written the last entries, but no write has been reported. */
 static void a_cluster_recovers_from_torn_records_on_all_nodes(void **state)
 {
@@ -387,6 +416,7 @@ int main(void)
         cmocka_unit_test(the_first_node_of_a_grown_cluster_does_not_lead_while_it_catches_up),
         cmocka_unit_test(a_node_that_discarded_a_committed_entry_waits_for_its_holder),
         cmocka_unit_test(it_elects_a_holder_without_the_third_node),
+        cmocka_unit_test(it_waits_for_no_holder_whose_volume_was_emptied),
         cmocka_unit_test(a_cluster_recovers_from_torn_records_on_all_nodes),
         cmocka_unit_test(a_new_cluster_waits_for_a_late_node),
         cmocka_unit_test(two_emptied_nodes_do_not_bootstrap_beside_a_third),
