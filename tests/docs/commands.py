@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Types the commands of pages as a reader would, in one shell, and compares what comes with what they print.
 
-    commands.py SOURCES BUILD PAGE...
+    commands.py SOURCES BUILD PAGE...       PAGE#ANCHOR stands for one section of a page
 
 Commands are the blocks marked `sh`.  A block marked `text` after one of them shows what comes: its lines must appear
 in this order without others between them, except where it says `...`, which stands for anything.  Numbers of
@@ -24,6 +24,7 @@ from typing import Dict, List, NamedTuple
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from nodes import ELECTION_MS  # noqa: E402
+from pages import read_page  # noqa: E402
 from processes import free_ports  # noqa: E402
 
 SECONDS = 240
@@ -45,8 +46,7 @@ class Block(NamedTuple):
 
 
 def blocks_of(page: str, name: str) -> List[Block]:
-    with open(page, encoding="utf-8") as file:
-        text = file.read()
+    text = read_page(page)
     found: List[Block] = []
     for block in BLOCK.finditer(text):
         line = text.count("\n", 0, block.start()) + 1
