@@ -251,8 +251,8 @@ def grow_to_five(world: World) -> None:
 
 
 def restore_a_backup(world: World) -> None:
-    """Runs the script of docs/how-to/restore-kubernetes.md in each pod."""
-    with open(f"{world.sources}/docs/how-to/restore-kubernetes.md", encoding="utf-8") as page:
+    """Runs the restore script of docs/operate/kubernetes.md in each pod."""
+    with open(f"{world.sources}/docs/operate/kubernetes.md", encoding="utf-8") as page:
         script = re.findall(r"sh -ec '([^']*)'", page.read())[0]
     value = json.loads(world.ctl("--json", "clock", "tick"))["value"]
     world.ctl("snapshot", "save", f"{world.dir}/assent.snap")

@@ -23,7 +23,7 @@ HOSTS = "abcde"
 
 class Page:
     def __init__(self, name, cluster, pg, words=()):
-        self.blocks = blocks_of(f"{SOURCES}/docs/how-to/{name}", name)
+        self.blocks = blocks_of(f"{SOURCES}/docs/{name if '/' in name else 'how-to/' + name}", name)
         self.cluster, self.pg, self.words = cluster, pg, dict(words)
 
     def __enter__(self):
@@ -143,7 +143,7 @@ def restore_the_cluster(cluster, pg):
 def change_the_members(cluster, pg):
     known = ["--peer-name", "127.0.0.1"]
     cluster.ctl("cert", "init", "--dir", cluster.ca.parent, "127.0.0.1", "b.example", "c.example", check=True)
-    with Page("membership.md", cluster, pg) as page:
+    with Page("operate/nodes.md#add-and-replace-nodes", cluster, pg) as page:
         page.run(emptied := cluster.nodes[2])
         emptied.joins = True
         page.run(emptied, options=known)

@@ -6,7 +6,7 @@ set -eu
 PATH=$PWD/$1/client/ctl:$PATH:/usr/sbin:$(find /usr/lib/postgresql -name bin | sort -V | tail -n 1)
 ASSENT_ENDPOINTS=$(assentctl local endpoints --dir "$2")
 export ASSENT_ENDPOINTS
-page=$(grep -rlx '## The first transfer' "$PWD/docs")
+page=$(grep -rlx '### The first transfer' "$PWD/docs")
 dir=$(mktemp -d)
 postgres='' mariadb='' as_owner=''
 # SIGINT, because after SIGTERM PostgreSQL waits for the connections of the nodes.
@@ -41,7 +41,7 @@ pg -d bank -c "$table; insert into account values ('alice', 10000); create role 
 maria -e "create database bank; use bank; $table; insert into account values ('bob', 0);
     create user assent identified by 'secret'; grant select, insert, update, delete, create on bank.* to assent"
 
-awk '/^## The first transfer/ { section = 1 } section && /^```$/ { exit } block; section && /^```sh/ { block = 1 }' "$page" |
+awk '/^### The first transfer/ { section = 1 } section && /^```$/ { exit } block; section && /^```sh/ { block = 1 }' "$page" |
     sed -e "s,127.0.0.1:5432,$dir,; s,127.0.0.1:3306,$dir/maria.sock,; s,/etc/assent/bank-.,$dir/password," \
         -e "s,127.0.0.1:8080,${ASSENT_ENDPOINTS%%,*}," >commands
 sh -e commands

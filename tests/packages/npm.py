@@ -39,7 +39,7 @@ def pack_server(work, version):
 
 
 def check_page(page, work, dist):
-    [command] = re.findall(r"^    (npm install .*assent-server.*)$", (SOURCES / "docs/how-to" / page).read_text(), re.MULTILINE)
+    [command] = re.findall(r"^ *(npm install .*assent-server.*)$", (SOURCES / "docs" / page).read_text(), re.MULTILINE)
     project = shutil.copytree(dist, work / "project")
     (project / "package.json").write_text("{}")
     done = run(f"{command} && npm ci && node_modules/.bin/assentd", project, ASSENT=str(work))
@@ -56,7 +56,7 @@ def main(version):
     require("npm")
     with tempfile.TemporaryDirectory(prefix="assent-npm-") as folder:
         dist = pack_server(Path(folder), version)
-        for page in "install.md", "test-your-service.md":
+        for page in "operate/install.md", "how-to/test-your-service.md":
             check_page(page, Path(folder), dist)
 
 

@@ -34,6 +34,6 @@ if(CLUSTER_PQ_FOUND AND CLUSTER_MARIADB_FOUND)
     assent_test(test_cluster_databases databases/test_databases.c
         LIBS test_cluster guard_server assent PkgConfig::CLUSTER_PQ PkgConfig::CLUSTER_MARIADB
         LABEL cluster)
-    target_compile_definitions(test_cluster_databases PRIVATE MANUAL="${CMAKE_SOURCE_DIR}/docs/how-to/register-databases.md")
+    target_compile_definitions(test_cluster_databases PRIVATE MANUAL="${CMAKE_SOURCE_DIR}/docs/operate/databases.md")
     add_dependencies(test_cluster_databases assentd assentctl)
 endif()

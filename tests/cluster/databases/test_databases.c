@@ -1,6 +1,6 @@
 /* Money between a PostgreSQL and a MariaDB server, moved by three nodes: the commands of the manual, and what
  * is left when the leader, the application or a database dies in the middle.
- * docs/how-to/register-databases.md. */
+ * docs/operate/databases.md. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -250,7 +250,7 @@ static void the_transfer_of_the_manual_moves_money(void **state)
 {
     (void)state;
     char out[8192];
-    type("## The first transfer", cluster_leader(&c), out, sizeof out);
+    type("### The first transfer", cluster_leader(&c), out, sizeof out);
     if (strstr(out, "\"status\":\"COMMITTED\"") == NULL)
         fail_msg("%s", out);
     assert_int_equal(alice(), 7500);

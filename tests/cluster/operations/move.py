@@ -96,7 +96,7 @@ def an_open_transaction_keeps_the_namespace(old: Cluster, new: Cluster, bank: st
 def run_page(old: Cluster, new: Cluster) -> None:
     environment = {"PATH": f"{BUILD}/client/ctl:{os.environ['PATH']}", "OLD": old.nodes[0].url, "NEW": new.nodes[0].url,
                    "NAMESPACE": "shop", "ASSENT_CA_FILE": str(old.ca), "ASSENT_TOKEN": old.token}
-    blocks = blocks_of(f"{SOURCES}/docs/how-to/move-a-namespace.md", "move-a-namespace.md")
+    blocks = blocks_of(f"{SOURCES}/docs/operate/namespaces.md#run-the-move", "namespaces.md")
     assert len(blocks) == 2
     for block in blocks:
         script = f'assentctl() {{ command assentctl --timeout {PATIENCE_S} "$@"; }}\n{block.commands}'
