@@ -1,4 +1,4 @@
-/* A model of the commit in docs/reference/core-protocol.md, for Spin.
+/* A model of the commit in spec/core-protocol.md, for Spin.
  *
  * A caller sends one request to a service, which may send one to a second service.  The network loses, delays
  * and repeats each request, also below the libraries, so a service handles several copies of it at once.  The

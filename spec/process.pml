@@ -1,4 +1,4 @@
-/* A model of docs/reference/process-protocol.md, for Spin.
+/* A model of spec/process-protocol.md, for Spin.
  *
  * The function of the process charges a card in a call of one step, waits for a signal, and returns.  The step
  * may also run a step of another service, and its compensation always voids the charge.  Two runs execute at

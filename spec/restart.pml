@@ -1,4 +1,4 @@
-/* A model of taken steps, commits and restarts in docs/reference/process-protocol.md, for Spin.  process.pml
+/* A model of taken steps, commits and restarts in spec/process-protocol.md, for Spin.  process.pml
  * has the attempts of a call, so a call is atomic here.
  *
  * A checkout reserves in a step, and starts a subscription by an outbox row.  In each of two months, the function

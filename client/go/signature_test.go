@@ -13,7 +13,7 @@ const (
 )
 
 func readSpecification(t *testing.T) string {
-	page, err := os.ReadFile("../../docs/reference/core-protocol.md")
+	page, err := os.ReadFile("../../spec/core-protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,9 @@ if(DEFINED ENV{DEBEMAIL})
     set(CPACK_PACKAGE_CONTACT "$ENV{DEBFULLNAME} <$ENV{DEBEMAIL}>")
 endif()
 # The manual and the files for monitoring, in the folders where the manual looks for them.
-file(GLOB_RECURSE PAGES RELATIVE ${source} ${source}/docs/*.md ${source}/deploy/prometheus/* ${source}/deploy/grafana/*)
-list(APPEND PAGES README.md ARCHITECTURE.md SECURITY.md)
+file(GLOB_RECURSE PAGES RELATIVE ${source} ${source}/docs/*.md ${source}/spec/*.md
+    ${source}/deploy/prometheus/* ${source}/deploy/grafana/*)
+list(APPEND PAGES README.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md)
 list(TRANSFORM PAGES REPLACE "(.+)" "../../\\1=usr/share/doc/assentd/\\1")
 include(package.cmake)
 include(packages.cmake)

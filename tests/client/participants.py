@@ -68,10 +68,10 @@ class Participant(http.server.ThreadingHTTPServer):
 
 
 class SqliteParticipant(Participant):
-    """Follows docs/reference/guard-sql.md, and takes its statements from that page."""
+    """Follows spec/guard-sql.md, and takes its statements from that page."""
 
     def __init__(self, folder):
-        page = (Path(__file__).parents[2] / "docs/reference/guard-sql.md").read_text()
+        page = (Path(__file__).parents[2] / "spec/guard-sql.md").read_text()
         create, self.put, self.set, _ = re.search(r"## SQLite.*?```sql(.*?)```", page, re.DOTALL)[1].split(";")
         self.path = f"{folder}/bank.db"
         with self.connect() as db:

@@ -13,7 +13,7 @@
 #include "common/guard_sql.h"
 
 #define TABLE ASSENT_GUARD_BRANCH_TABLE
-#define PAGE  SOURCES "/docs/reference/guard-sql.md"
+#define PAGE  SOURCES "/spec/guard-sql.md"
 
 #define POSTGRESQL_CREATE GUARD_SQL_POSTGRESQL_CREATE(TABLE)
 #define POSTGRESQL_PUT    GUARD_SQL_POSTGRESQL_PUT(TABLE)

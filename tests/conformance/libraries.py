@@ -20,7 +20,7 @@ with Postgres() as server, Cluster(build) as cluster:
     server.execute("create table stock (item text primary key, books int)")
     os.environ |= {"PGHOST": "127.0.0.1", "PGPORT": str(server.port), "PGUSER": server.user, "PGDATABASE": server.database,
                    "NODE_ADDRESS": f"127.0.0.1:{cluster.nodes[0].ports['http']}",
-                   "SPECIFICATION": str(SOURCES / "docs/reference/core-protocol.md")}
+                   "SPECIFICATION": str(SOURCES / "spec/core-protocol.md")}
     if "go" in languages:
         server.execute("create database go_fixture")
         with MySql() as mariadb:

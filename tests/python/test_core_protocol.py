@@ -1,4 +1,4 @@
-"""What docs/reference/core-protocol.md demands, as far as the conformance suite cannot see it from outside."""
+"""What spec/core-protocol.md demands, as far as the conformance suite cannot see it from outside."""
 import contextlib
 import contextvars
 import re
@@ -32,7 +32,7 @@ from assent._steps import maintenance as _maintenance
 from assent._steps.serving import verify_call
 
 shop, stock = test_deciding_callers.shop, test_deciding_callers.stock
-VECTORS = (servers.SOURCES / "docs/reference/core-protocol.md").read_text().partition("## Test vectors")[2]
+VECTORS = (servers.SOURCES / "spec/core-protocol.md").read_text().partition("## Test vectors")[2]
 VECTOR_KEY, XID, NAME, BRANCH, SIGNING_KEY = (one for one in re.findall(r"`([^`]+)`", VECTORS)[:6] if one != "XID")
 SYNCHRONOUS = ["fastapi-psycopg-postgresql"]
 

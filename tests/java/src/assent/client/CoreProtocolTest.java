@@ -17,13 +17,13 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
 
-/** The test vectors of docs/reference/core-protocol.md, as that page has them. */
+/** The test vectors of spec/core-protocol.md, as that page has them. */
 class CoreProtocolTest {
     private static final String KEY = "0123456789abcdef0123456789abcdef";
     private static final String XID = "tx-6b000000000102030405060708090a0b";
 
     private static List<MatchResult> findInPage(String pattern) throws IOException {
-        String page = Files.readString(Path.of(System.getenv("TEST_SOURCES"), "docs/reference/core-protocol.md"));
+        String page = Files.readString(Path.of(System.getenv("TEST_SOURCES"), "spec/core-protocol.md"));
         return Pattern.compile(pattern).matcher(page.substring(page.indexOf("## Test vectors"))).results().toList();
     }
 
