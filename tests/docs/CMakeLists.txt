@@ -15,9 +15,9 @@ add_test(NAME docs_reference COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/refe
 set_tests_properties(docs_reference PROPERTIES LABELS docs TIMEOUT 300)
 
 add_test(NAME docs_commands COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
-    ${CMAKE_BINARY_DIR} README.md docs/reference/messages.md)
+    ${CMAKE_BINARY_DIR} README.md docs/modes/messages.md)
 add_test(NAME docs_commands_tutorial COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
-    ${CMAKE_BINARY_DIR} docs/tutorial/first-transaction.md)
+    ${CMAKE_BINARY_DIR} "docs/modes/http.md#your-first-transactions")
 add_test(NAME docs_commands_zh COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR} docs/zh/quickstart.md)
 set_tests_properties(docs_citations docs_citations_sees docs_events docs_search PROPERTIES LABELS docs)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/how-to/wait-for-a-webhook.md with early, late and repeated webhooks, and kills the leader.
+"""Runs the example of docs/modes/sagas.md with early, late and repeated webhooks, and kills the leader.
 
     webhook.py SOURCES BUILD"""
 import collections
@@ -14,10 +14,11 @@ from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "lib"))
 from nodes import Cluster  # noqa: E402
+from pages import read_page  # noqa: E402
 from participant import Call, Participant  # noqa: E402
 from processes import PATIENCE_S, until  # noqa: E402
 
-PAGE = (Path(sys.argv[1]) / "docs/how-to/wait-for-a-webhook.md").read_text(encoding="utf-8")
+PAGE = read_page(Path(sys.argv[1]) / "docs/modes/sagas.md#wait-for-a-webhook-and-an-approval")
 SUBMIT, PAY, LIST, APPROVE = re.findall(r"^```sh\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 CALLS: dict[str, dict[str, Any]] = collections.defaultdict(dict)  # the first body, by xid and path
 RESERVES_EARLY = threading.Event()

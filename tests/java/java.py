@@ -2,7 +2,7 @@
 """Tests and measures the Java libraries against private servers.
 
     java.py BUILD CACHE install                   builds the libraries if they have changed, as every other part does first
-    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md and the next two pages
+    java.py BUILD CACHE tutorial                  follows the two tutorials of docs/modes/xa.md, and that of steps
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE brokers [ORDERS]          follows docs/tutorial/brokers.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
@@ -35,6 +35,7 @@ from chain.chain import run_chain  # noqa: E402
 from chain.orders import run_orders  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
+from pages import read_page  # noqa: E402
 from processes import free_ports, require  # noqa: E402
 from servers import PASSWORD, Servers  # noqa: E402
 
@@ -258,7 +259,7 @@ def run_block(text, project, environment):
 
 def follow_page(name, servers, project, replacements, environment):
     """Writes each block whose first line names a file, runs the `sh` and `sql` blocks, and compares the `text` blocks."""
-    page = (SOURCES / "docs/tutorial" / name).read_text(encoding="utf-8")
+    page = read_page(SOURCES / "docs" / name)
     page = re.sub("|".join(replacements), lambda written: replacements[written[0]], page)
     output, compared = "", 0
     for language, text in re.findall(r"^```(\w+)\n(.*?)^```$", page, re.DOTALL | re.MULTILINE):
@@ -296,14 +297,15 @@ def run_tutorial(build, cache, folder, _):
         replacements = {"/path/to/assent": origin.as_uri(), "127.0.0.1:8080": node.address,
                         ":5432": f":{servers.postgresql.port}", ":3306": f":{servers.mariadb.port}",
                         "9002": str(free_ports(1)[0]), INSTALL: "true"}
-        assert follow_page("spring.md", servers, project, replacements, environment) == ("7500", "12500")
-        for resource in "bank-a", "bank-b":  # as the next page requires
+        first, second = "modes/xa.md#a-spring-transfer-between-two-databases", "modes/xa.md#a-transfer-across-two-services"
+        assert follow_page(first, servers, project, replacements, environment) == ("7500", "12500")
+        for resource in "bank-a", "bank-b":  # as the second tutorial requires
             subprocess.run([build / "client/ctl/assentctl", "resource", "test", resource], check=True,
                            env={**os.environ, "ASSENT_ENDPOINTS": node.address})
-        assert follow_page("services.md", servers, project, replacements, environment) == ("5000", "15000")
+        assert follow_page(second, servers, project, replacements, environment) == ("5000", "15000")
         (folder / "steps").mkdir()
         replacements |= {"git clone -q": "true", "9003": str(free_ports(1)[0])}  # the first page has cloned it
-        follow_page("steps-spring.md", servers, folder / "steps", replacements, environment)
+        follow_page("tutorial/steps-spring.md", servers, folder / "steps", replacements, environment)
 
 
 def run_brokers(build, cache, folder, arguments):
@@ -332,7 +334,7 @@ def run_brokers(build, cache, folder, arguments):
         replacements = {":8080": f":{servers.cluster.nodes[0].ports['http']}", ":5432": f":{servers.postgresql.port}",
                         ":9092": f":{kafka.port}", "pip install": "true",
                         "mvn -q compile dependency:copy-dependencies": compile_stock}
-        assert follow_page("brokers.md", servers, project, replacements, environment)[0] == "40"
+        assert follow_page("tutorial/brokers.md", servers, project, replacements, environment)[0] == "40"
         assert servers.psql("select stock from item") == "4"
         run_orders(servers, [kafka, rabbit], project, environment, int(arguments[0]) if arguments else 300)
 

@@ -22,7 +22,7 @@ set_tests_properties(python_stacks PROPERTIES TIMEOUT 1200 COST 100 LABELS "pyth
 
 # The tutorial's pip installs the pinned versions, from the packages that python_environment has kept.
 add_test(NAME python_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
-    ${PLAIN_BUILD} docs/tutorial/python.md)
+    ${PLAIN_BUILD} "docs/modes/participants.md#a-saga-and-its-guard-in-python")
 set_tests_properties(python_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
     FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${PLAIN_BUILD}/python/wheels;PIP_COMPILE=0")
 

@@ -79,7 +79,7 @@ def test_the_fastapi_example(assent_node, postgresql):
 
 
 def test_the_tutorials_participant_has_under_15_lines():
-    page = (SOURCES / "docs/tutorial/python.md").read_text(encoding="utf-8")
+    page = (SOURCES / "docs/modes/participants.md").read_text(encoding="utf-8")
     assert len(re.search(r"(?s)cat > bank\.py <<'EOF'\n(.*?)\nEOF", page)[1].splitlines()) < 15
 
 

@@ -248,6 +248,13 @@ class JoinMiddleware:
     refuse a request without a transaction.
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.  There it also
     tells the cluster the outcome of a transaction with `decided_by`.
+
+    The `on_commit()` hooks of a joined XA request run after the caller's commit, in another thread with the request's
+    context variables.  Their exceptions are logged, and a graceful shutdown waits for them.  They are skipped, with a
+    logged error, if the outcome is heuristic or stays unknown for two minutes.
+
+    A request with hooks commits a guard row with the xid `assent-hooks`, by which another process notices and logs
+    their loss.  Without the privilege DELETE, these rows stay until you prune them with `exclusive=true`.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:

@@ -1,4 +1,13 @@
-"""FastAPI handlers as participants, and as part of a calling service's transaction."""
+"""FastAPI handlers as participants, and as part of a calling service's transaction.
+
+FastAPI ends a dependency with `yield` after the response.  Declare one with a guard as
+`Depends(admit, scope="function")`, or the request rolls back with 500.  FastAPI 0.118 to 0.120 lack that scope and this
+check.
+
+Once this module is imported, the response waits for a dependency's `transaction()` or `message_on_commit()`.  Plain
+Starlette needs `JoinMiddleware` for that.  The handler and later dependencies run within the transaction, whether its
+dependency is `async` or not.
+"""
 
 import contextlib
 import contextvars

@@ -138,6 +138,14 @@ class JoinMiddleware:
 
     The response to any other request waits for the end of the blocks that are still open.  A `Refused` that leaves
     the handler, such as that of a step, becomes the response.
+
+    In a joined request, all sessions of one of the `engines` share the connection of an XA branch:
+
+    - Remove scoped sessions after the request.
+    - Do not cancel a statement, as with `asyncio.timeout()`, because SQLAlchemy then closes the connection.  Use the
+      database's statement timeout instead.
+    - Add statement listeners to the engine, because those of a single `Connection` are skipped.
+    - A `Connection` beside a session's uncommitted writes, or with its own isolation level, is separate and read-only.
     """
 
     def __init__(

@@ -143,6 +143,41 @@ class AsyncGuard(BaseGuard):
         try is recorded, so that a delayed copy of the call cannot succeed.
 
         `connection` may be a function that opens a driver's connection.  The block finds it in `call.connection`.
+
+        The function may also return a context manager, as `pool.connection` does.  The guard closes or returns that
+        connection, so do not use it after the block.  A block on a driver's open connection always commits at its end,
+        since the application may close the connection, so refuse such a call by raising `Refused` inside the block.
+
+        A refusal is recorded in a second transaction.  If a copy of the call has committed in between, the guard raises
+        `Error`, and the repetition reports that success.  A refused message is not recorded, and is delivered again.
+        The guard also records a refusal if the application turns another exception into the response 409.
+
+        A compensation, cancel or confirm that would overwrite another transaction's change through an ORM fails, and
+        its repetition locks the row.  So does an action under the adapter of a web framework.
+
+        Under such an adapter, a handler may also report a failure by its response.  The block then commits as follows:
+
+        - A block that has written and ends normally commits there, unless FastAPI's response already has an error
+          status.  If the handler refuses the call after that commit, the cluster calls the compensation, which undoes
+          the work.  If the handler responds with any other error, the cluster repeats the call, and the guard then
+          skips the work.
+        - A block that is left by `return`, or that has written nothing, waits for the response.  It commits if the
+          status is 2xx, and also after 425 if it has written through an alias or session.  After any other status it
+          rolls back.  It cannot wait, and commits earlier, if the handler needs that database on another connection, or
+          starts a thread or a Celery task after a write.
+        - A successful response to a block that has rolled back becomes 500, unless it is 202 and the call delivers no
+          message.
+
+        Leave the commit and the rollback to the block.  Sessions and Django refuse `commit()`, and their `rollback()`
+        fails the block.  On other connections, and in SQL, the following holds, here and in `message_on_commit()`:
+
+        - If the application commits, the call succeeds if the block returns, and is otherwise unfinished.
+        - If the application rolls back, the block fails, and a repetition runs it again.
+        - If it rolls back and may have committed more, or fails after a write to MyISAM, the block fails and is
+          unfinished.
+
+        The calls of an unfinished branch raise the `Error` CORRUPT, so its transaction waits until an operator has
+        repaired it.  The library cannot see `commit()` and `rollback()` on a connection of sqlite3.
         """
 
         async def note_commit() -> None:

@@ -26,7 +26,22 @@ class AsyncTransaction(BaseTransaction):
     """`Transaction` for asyncio."""
 
     async def join(self, resource: str, connection: object, *, branch: str | None = None) -> None:
-        """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
+        """Make the work on `connection` a branch at the registered database `resource`, until the block ends.
+
+        - Do not end the connection's transaction.  A commit is refused, and a rollback rolls the global transaction
+          back.  If the application has rolled back on PostgreSQL and may have committed more, the block raises
+          `OutcomeUnknown`, and the outcome is HEURISTIC.
+        - A savepoint covers only its own connection.  If one rolls back around a write to another joined database, the
+          block rolls back with `Error`, so set a savepoint in each.  Make a step, `register()` or a joined request that
+          may write only after such a savepoint.  Open psycopg2's cursors after the join, because an older cursor hides
+          its savepoints.
+        - `assent.outside()` does not take a joined connection out of its block.  A write through another connection
+          that is noticed only after its commit, such as DDL in MariaDB, makes the rollback HEURISTIC.
+        - A nested transaction refuses `after_commit` listeners and `on_commit()` hooks, and `assent.sqlalchemy.begin()`
+          skips them there.  Only a joined request runs Django's hooks, after its caller's commit.
+        - The library closes the connection if it is broken, holds a prepared MySQL branch, or is interrupted in a
+          statement of the library.
+        """
         if self._mode == "TCC":
             raise ValueError("join() needs the mode XA or AT, and a transaction without decided_by")
         if is_connector(connection):
@@ -68,7 +83,10 @@ class AsyncTransaction(BaseTransaction):
     async def register(
         self, /, confirm_url: str, cancel_url: str, payload: object = None, *, branch: str | None = None, **fields: Any
     ) -> dict[str, str]:
-        """Register a TCC branch, and return the headers with which the application must then call its try."""
+        """Register a TCC branch, and return the headers with which the application must then call its try.
+
+        That call is unsigned.  Pass the headers on, or the participant's guard skips the cancel.
+        """
         urls = {"confirm_url": confirm_url, "cancel_url": cancel_url}
         check_urls(fields, **urls)
         registered = await self._register(branch, payload=payload, **urls, **fields)

@@ -26,6 +26,54 @@ import javax.sql.DataSource;
  *
  * <p>In a Spring application that transaction is a new one of the data source's transaction manager, so an effect may also use
  * {@code JdbcTemplate}, JPA and {@code @Transactional} methods.
+ *
+ * <h2>What belongs to an effect</h2>
+ *
+ * <p>With Spring, {@code handle}, {@code consume} and {@code submitWith} begin that transaction. Work in
+ * {@code REQUIRES_NEW} and {@code NOT_SUPPORTED} is never undone, and any other write outside the transaction is refused.
+ * Without Spring Boot, declare a {@code GuardContext} bean. Without Spring, only the effect's connection takes part.
+ * <ul>
+ * <li>Call the guard outside {@code @Transactional}. It suspends an enclosing transaction, because it would wait for that
+ *     transaction's locks and not commit its entities. On a {@code TransactionAwareDataSourceProxy} it commits an
+ *     enclosing JDBC transaction instead, before any listener, or rolls all of it back.
+ * <li>If the data source has no transaction manager, the guard takes one of the same pool. It looks through
+ *     {@code LazyConnectionDataSourceProxy}, {@code TransactionAwareDataSourceProxy} and {@code DelegatingDataSource} on
+ *     both sides, but not through a subclass with its own {@code getConnection()}, which may choose a tenant.
+ * <li>In an application with JTA, give the guard a pool of assent, because any other bean is refused. The effect is then
+ *     an ordinary JTA transaction, with its timeout and joined requests. If it writes to several pools, their databases
+ *     must be registered, and they commit atomically.
+ * <li>Only one persistence unit takes part, unless JTA is used. Give each unit its own {@code DataSource} bean, because
+ *     the guard otherwise takes the first of their managers.
+ * <li>If a bean starts threads that call the guard before the application has started, inject the transaction manager into
+ *     that bean. Spring 6.2.6 can deadlock if such a thread creates the manager.
+ * <li>An effect may use {@code SET LOCAL ROLE}. If that role cannot update {@code assent_branch}, the process's first such
+ *     call fails. Its repetition and all later calls then take three more round trips.
+ * <li>A call that skips the effect also detaches the entities of open-in-view if any have changed.
+ * </ul>
+ *
+ * <h2>How an effect ends</h2>
+ *
+ * <p>Decline by throwing {@link Refusal}, also from a {@code BEFORE_COMMIT} listener or {@code @PreUpdate}, or after
+ * {@link #enter}. Spring MVC responds to it with 409. An effect can also end in these ways:
+ * <ul>
+ * <li>If it returns, even without a change, it is done, and a rollback runs its compensation.
+ * <li>If it throws another exception, even for the violation of a constraint, it rolls back, and the call is repeated.
+ * <li>If it calls {@code setRollbackOnly()}, which cannot be told from a caught failure, {@code handle} throws, and the
+ *     call is repeated.
+ * <li>If it catches the exception of a {@code @Transactional} method that has written or has had an SQL error, it rolls
+ *     back.
+ * <li>If a {@code BEFORE_COMMIT} listener or a JPA callback marks the transaction for a rollback, {@code handle} throws.
+ *     It also throws if such a listener, or with the starter such a callback, catches an error that has ended the
+ *     transaction.
+ * <li>If an {@code afterCommit()} callback fails, {@code handle} logs an error and throws. The effect has committed, so a
+ *     repetition skips both the effect and the callback.
+ * <li>If it rolls back itself, which JTA refuses, {@code handle} throws.
+ * <li>If it commits itself, which JTA refuses, and then fails, every call throws until an operator has repaired the
+ *     branch.
+ * </ul>
+ *
+ * <p>If a compensation finds no row although its action has succeeded, {@code handle} returns 410, and the saga ends as
+ * {@code HEURISTIC}. At a broker, such a compensation fails until an operator settles it.
  */
 public final class Guard {
     static final System.Logger LOG = System.getLogger("assent.client");
@@ -230,6 +278,19 @@ public final class Guard {
      * acknowledges after the commit. A repetition only acknowledges again, with the stored result. If this returns, the message
      * is finished; after an exception, let the broker deliver it again. Either function may be null.
      *
+     * <p>A {@link Refusal} acknowledges a failure. The compensation returns nothing, and {@code step.results()} has the
+     * results that {@code useResults} names. A signature on a message does not expire. A converter may round the numbers
+     * of a body, so pass these arguments:
+     * <ul>
+     * <li>For Kafka's {@code ConsumerRecord}, pass {@code record.headers()::lastHeader} and {@code record.value()}.
+     * <li>For Spring AMQP's {@code Message}, also with a JSON converter, pass
+     *     {@code message.getMessageProperties().getHeaders()} and {@code message.getBody()}.
+     * </ul>
+     *
+     * <p>A step whose payload is {@code Payload.of(bytes, type)} needs the body as {@code byte[]}, and finds the bytes in
+     * {@code step.payload().binaryValue()}. For work that ends later, call the client's {@code acknowledge()} or
+     * {@code acknowledgeFailure()}. Their forms with a {@code Call} name the attempt, and also acknowledge a compensation.
+     *
      * @param headers returns a header by its name as text, as bytes or as Kafka's {@code Header}, or null
      * @param body a {@code byte[]} or {@code String}, as it has arrived
      * @throws IllegalArgumentException before any work, if the message is no step, lacks a valid signature, is of another
@@ -269,6 +330,11 @@ public final class Guard {
     /**
      * Writes the guard rows in the caller's open transaction, for code that manages transactions itself. Run
      * the effect only on {@code RUN}. Commit on every verdict, but roll back if the effect fails or refuses.
+     *
+     * <p>This method cannot check how that transaction ends. If a {@code @Transactional} method of a controller calls a
+     * static method of this class, writes nothing and returns an error status, the starter rolls its guard row back. Any
+     * other transaction commits before the status is known, so a repetition is skipped and a compensation runs. Spring MVC
+     * responds to {@link MissingRow} with 410 by itself.
      *
      * @throws MissingRow roll back, and respond with 410
      */

@@ -23,6 +23,10 @@ public final class AssentJms {
     /**
      * Returns a pool whose sessions join the transaction in which they are created. Without one, they have the requested mode.
      *
+     * <p>Outside a JTA transaction, a transacted session sends and acknowledges at its own {@code commit()}. Such sessions
+     * are not pooled, so keep one for many messages. The XA connections of ActiveMQ Classic have no local transactions, so
+     * they refuse a session that is transacted or acknowledges by itself.
+     *
      * @param resource the broker's name in the cluster, registered with the kind {@code application}
      */
     public static ConnectionFactory connectionFactory(AssentJta jta, String resource, XAConnectionFactory target) {

@@ -28,6 +28,32 @@ import javax.sql.XADataSource;
  * {@link assent.client.OutcomeUnknownException} among its causes.
  *
  * <p>Only the methods that this class declares are part of the API.
+ *
+ * <h2>Commits and rollbacks</h2>
+ *
+ * <p>A commit or rollback completes even if the thread was interrupted before it. An interrupt during a commit may turn it
+ * into a rollback.
+ *
+ * <p>A rollback waits up to about 10 seconds for steps, and for nested transactions in another mode than XA. If the
+ * cluster then reports an outcome or a failing compensation, or has not undone those transactions, the log says
+ * {@code Transaction XID was rolled back, but ...} with the last error.
+ *
+ * <p>If the commit of an application resource fails, and its repetition on that connection finds no branch, the outcome is
+ * {@code UNVERIFIED}. The process keeps such an outcome until the cluster has it. If the process dies first, or another
+ * instance is faster, the missing branch counts as finished.
+ *
+ * <h2>Long namespaces</h2>
+ *
+ * <p>The library cannot compose the prepared ids of a namespace that has more than 31 bytes in percent-encoding. From its
+ * first contact with the cluster, it therefore begins every transaction there. A single writer then commits as follows:
+ * <ul>
+ * <li>PostgreSQL, which cannot prepare all work, commits in one phase. If the process dies just after that commit, the
+ *     cluster reports {@code ROLLED_BACK} with the outcome {@code HEURISTIC}.
+ * <li>MariaDB and MySQL commit in two phases, so the cluster has the decision. A transaction with only queries costs two
+ *     more round trips, which show whether it has written.
+ * <li>An application resource commits in two phases, so the cluster has the decision.
+ * <li>A database that is not registered cannot commit beside a registered one. The error says how to register it.
+ * </ul>
  */
 public final class AssentJta extends TransactionEngine
         implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
@@ -45,6 +71,17 @@ public final class AssentJta extends TransactionEngine
 
     /**
      * Returns a pool whose connections join the transaction in which they are obtained.
+     *
+     * <p>Within a transaction, {@code Connection.setTransactionIsolation()} throws after the branch's first statement.
+     * {@code commit()}, {@code rollback()} and their SQL throw too. After a refused rollback, or a script that contains a
+     * commit or a rollback, the transaction can only roll back.
+     *
+     * <p>A returned connection is reset. Unfinished work is rolled back, and auto-commit, the isolation level, the
+     * read-only flag, the schema, the catalog, the holdability, the network timeout, the search path and the PostgreSQL
+     * role are restored. Other session variables stay, as does an isolation level that SQL has set.
+     *
+     * <p>The table {@code assent_branch} is found in the search path or database of the login, and not in that of a
+     * tenant.
      *
      * @param resource the name under which this same database is registered in the cluster
      */

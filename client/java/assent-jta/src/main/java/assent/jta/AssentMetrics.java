@@ -11,7 +11,18 @@ import java.util.Locale;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.LongAdder;
 
-/** The Micrometer meters of an {@link AssentJta} and of its present and future pools. Needs {@code micrometer-core}. */
+/**
+ * The Micrometer meters of an {@link AssentJta} and of its present and future pools. Needs {@code micrometer-core}.
+ *
+ * <p>The starter binds them. Without Spring, call {@code new AssentMetrics(jta).bindTo(registry)}.
+ * <ul>
+ * <li>{@code assent.jta.transactions} has the number and duration of transactions by {@code outcome}: {@code committed},
+ *     {@code rolled_back}, {@code heuristic}, {@code unknown}, or {@code voted} for a joined request.
+ * <li>{@code assent.jta.active} and {@code assent.jta.timeouts} count the running and the timed-out transactions.
+ * <li>{@code assent.connections.active}, {@code assent.connections.pending} and {@code assent.connections.max} have, by
+ *     {@code resource}, the connections in use, the waiting threads and the limit.
+ * </ul>
+ */
 public final class AssentMetrics implements MeterBinder {
     private final AssentJta jta;
 

@@ -46,6 +46,38 @@ import org.springframework.util.ReflectionUtils;
 /**
  * Spring's JTA transaction manager on an {@link AssentJta}. It also applies a transaction's isolation level, joins the entity
  * manager of open-in-view, and keeps the meaning of {@code readOnly} in a joined request.
+ *
+ * <h2>Transaction attributes</h2>
+ * <ul>
+ * <li>A method within a step or a guard's effect runs at the isolation level of that transaction. Put the level on the
+ *     step, or use a static method of {@code Guard}.
+ * <li>{@code REQUIRES_NEW} does not see the suspended transaction's writes. Without a {@code timeout}, it gets the timeout
+ *     of the suspended transaction if that is longer than the default.
+ * <li>{@code NESTED}, which Spring Boot uses for jOOQ's {@code transaction()}, is refused within another transactional
+ *     method. As the outermost method of a joined request, step, callback or effect, it takes part like {@code REQUIRED}.
+ * </ul>
+ *
+ * <h2>Hibernate</h2>
+ * <ul>
+ * <li>The entity manager of open-in-view joins each transaction, and then also writes the entities that were changed
+ *     before that transaction. {@code REQUIRES_NEW} and {@code NOT_SUPPORTED} have their own entity manager within a
+ *     transaction and in its listeners and synchronizations.
+ * <li>Change the entities of a resource-local persistence unit in its own transactions. A JTA transaction that changes one
+ *     cannot commit.
+ * <li>{@code EntityManager.find()} throws if its query fails, also in a transaction that can only roll back, where
+ *     Hibernate would return null.
+ * <li>A cursor that outlives its transaction, such as that of Spring Batch's {@code JpaCursorItemReader}, fails, because
+ *     Hibernate returns its connection under JTA. Use a paging reader.
+ * <li>Hibernate chooses a tenant's schema at its first use in a transaction, and not at the begin as with
+ *     {@code JpaTransactionManager}. So give {@code JdbcTemplate} a data source that chooses the schema too.
+ * </ul>
+ *
+ * <h2>Routing data sources</h2>
+ *
+ * <p>Spring keeps a transaction's first connection. After a change of target, other than to or from a read-only replica, a
+ * query is therefore refused, and a write rolls the transaction back. With Hibernate, call {@code flush()} and
+ * {@code clear()} before the change: if the router is an {@code AbstractRoutingDataSource}, a persistence unit bean
+ * refuses to write an entity to another database.
  */
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     /** The resource of a joined request, a step or an effect that is the status of its latest outermost method. */
