@@ -13,7 +13,6 @@ import java.net.ConnectException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.URI;
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
@@ -62,12 +61,12 @@ class ConnectionsTest {
     }
 
     @Test
-    void textThatAHeaderCannotCarryIsRefused() {
+    void textThatAHeaderCannotCarryIsRefusedOrDropped() {
         for (String namespace : List.of("a\r\nb", " a", "a ", "\ud800", "æ\u0094¯")) { // the last: 支, read as Latin-1
             assertThrows(IllegalArgumentException.class, () -> World.client(namespace));
         }
-        AssentClient client = AssentClient.builder(World.NODES).timeout(Duration.ofSeconds(1))
-                .traceContext(() -> Map.of("tracestate", "a\r\nb: c")).build();
-        assertTrue(assertThrows(AssentException.class, () -> client.status("x")).getMessage().contains("tracestate"));
+        AssentClient client = AssentClient.builder(World.NODES).traceContext(() -> Map.of("tracestate", "a\r\nAssent-Cluster: c",
+                "traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")).build();
+        assertEquals("TXN_NOT_FOUND", assertThrows(AssentException.class, () -> client.status("x")).code());
     }
 }

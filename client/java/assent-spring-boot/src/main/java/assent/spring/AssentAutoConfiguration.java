@@ -12,6 +12,7 @@ import assent.spring.internal.endpoint.StepConfiguration;
 import assent.spring.internal.pools.ForeignPools;
 import assent.spring.internal.pools.GuardSupport;
 import assent.spring.internal.steps.LocalEngine;
+import assent.spring.internal.steps.StepSettings;
 import assent.spring.web.PropagationConfiguration;
 import assent.spring.web.SpringInternals;
 import java.nio.file.Path;
@@ -135,7 +136,7 @@ public class AssentAutoConfiguration {
         public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
             Environment environment = context.getEnvironment();
             return !AssentProperties.usesJta(environment)
-                    && (AssentProperties.bind(environment).jta() != null || !StepConfiguration.findUrl(environment).isEmpty());
+                    && (AssentProperties.bind(environment).jta() != null || !StepSettings.findUrl(environment).isEmpty());
         }
     }
 

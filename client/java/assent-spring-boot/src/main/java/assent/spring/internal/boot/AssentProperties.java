@@ -1,7 +1,7 @@
 package assent.spring.internal.boot;
 
-import assent.spring.internal.endpoint.StepConfiguration;
-import assent.spring.internal.endpoint.StepConfiguration.Steps;
+import assent.spring.internal.steps.StepSettings;
+import assent.spring.internal.steps.StepSettings.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
 import java.util.Comparator;
@@ -73,7 +73,7 @@ public record AssentProperties(
             return;
         }
         AssentProperties properties = bind(environment);
-        boolean hasUrl = !StepConfiguration.findUrl(environment).isEmpty();
+        boolean hasUrl = !StepSettings.findUrl(environment).isEmpty();
         Assert.state(!properties.hasXaDatabase(environment), "assent.jta=false excludes XA and AT branches: remove "
                 + "assent.datasource-resource and assent.datasources");
         Assert.state(properties.propagation.services().isEmpty() || hasUrl, "assent.steps.url: the cluster may ask a caller "

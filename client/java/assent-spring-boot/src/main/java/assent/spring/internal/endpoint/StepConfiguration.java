@@ -9,11 +9,9 @@ import assent.spring.internal.steps.StepSettings;
 import assent.spring.steps.CurrentTransaction;
 import assent.spring.steps.SagaStep;
 import assent.spring.steps.TccStep;
-import java.util.Objects;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
-import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
 import org.springframework.context.annotation.ConditionContext;
@@ -23,25 +21,10 @@ import org.springframework.context.annotation.Import;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotatedTypeMetadata;
 
-/** Not part of the API. The beans behind {@link SagaStep} and {@link TccStep}, and the properties {@code assent.steps.*}. */
+/** Not part of the API. The beans behind {@link SagaStep} and {@link TccStep}. */
 @Configuration(proxyBeanMethods = false)
 public class StepConfiguration {
-    public static final String FILTER = "assentStepFilter";
-
-    /** The starter binds this too, and refuses a misspelt property. */
-    public record Steps(String url, boolean servedElsewhere) {
-    }
-
     protected StepConfiguration() {
-    }
-
-    public static Steps bind(Environment environment) {
-        return Binder.get(environment).bindOrCreate("assent.steps", Steps.class);
-    }
-
-    /** Empty if none is configured. */
-    public static String findUrl(Environment environment) {
-        return Objects.requireNonNullElse(bind(environment).url(), environment.getProperty("ASSENT_SERVICE_URL", "")).strip();
     }
 
     /** It also exists without a URL, so that no annotation is ignored. */
@@ -53,7 +36,7 @@ public class StepConfiguration {
     static final class HasUrl implements Condition {
         @Override
         public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
-            return !findUrl(context.getEnvironment()).isEmpty();
+            return !StepSettings.findUrl(context.getEnvironment()).isEmpty();
         }
     }
 
@@ -91,7 +74,7 @@ public class StepConfiguration {
     @Conditional(HasUrl.class)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     static class Serving {
-        @Bean(FILTER)
+        @Bean(StepSettings.FILTER)
         StepFilter assentStepFilter(StepEndpoint endpoint) {
             return new StepFilter(endpoint);
         }

@@ -3,7 +3,6 @@ package assent.spring.internal.steps;
 import assent.client.internal.global.Engine;
 import assent.spring.internal.BootClasses;
 import assent.spring.internal.LocalManagers;
-import assent.spring.internal.endpoint.StepConfiguration;
 import assent.spring.steps.StepContext;
 import assent.spring.steps.StepTester;
 import assent.spring.web.PropagationConfiguration.Propagation;
@@ -11,6 +10,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -27,6 +27,8 @@ import org.springframework.util.function.SingletonSupplier;
 
 /** The properties and beans on which steps depend. */
 public final class StepSettings {
+    /** The name of the bean that serves the callbacks. */
+    public static final String FILTER = "assentStepFilter";
     private static final String TENANT_RESOLVER = "org.hibernate.context.spi.CurrentTenantIdentifierResolver";
 
     /** What {@code ${server.port}} gives if the server chooses its port, if there is no server, and if the port is not set. */
@@ -40,10 +42,14 @@ public final class StepSettings {
     private final Map<DataSource, String> names = new ConcurrentHashMap<>();
     private final SingletonSupplier<Map<String, StepContext>> contexts;
 
+    /** The starter binds this too, and refuses a misspelt property. */
+    public record Steps(String url, boolean servedElsewhere) {
+    }
+
     public StepSettings(ListableBeanFactory beans, Environment environment) {
         this.beans = beans;
         this.environment = environment;
-        this.url = StepConfiguration.findUrl(environment).replaceFirst("/+$", "");
+        this.url = findUrl(environment).replaceFirst("/+$", "");
         this.hasUnknownPort = UNKNOWN_PORT.matcher(url).find();
         this.contexts = SingletonSupplier.of(() -> beans.getBeansOfType(StepContext.class));
         if (!url.matches("https?://[^\\s/?#@]+(/[A-Za-z0-9._~%/-]*)?") || url.matches(".*://(0\\.0\\.0\\.0|\\[::]).*")
@@ -51,6 +57,15 @@ public final class StepSettings {
             throw new IllegalArgumentException("assent.steps.url: '" + url + "' is not a URL at which the cluster can reach this "
                     + "service, such as https://stock:8443");
         }
+    }
+
+    private static Steps bind(Environment environment) {
+        return Binder.get(environment).bindOrCreate("assent.steps", Steps.class);
+    }
+
+    /** Empty if none is configured. */
+    public static String findUrl(Environment environment) {
+        return Objects.requireNonNullElse(bind(environment).url(), environment.getProperty("ASSENT_SERVICE_URL", "")).strip();
     }
 
     /** An unknown port stands for the one on which the server listens. */
@@ -70,7 +85,7 @@ public final class StepSettings {
     }
 
     boolean isServedElsewhere() {
-        return StepConfiguration.bind(environment).servedElsewhere();
+        return bind(environment).servedElsewhere();
     }
 
     public boolean callsServices() {
@@ -113,7 +128,7 @@ public final class StepSettings {
 
     /** Why the application can serve no callback or query, or null. */
     public String findDefect() {
-        if (!beans.containsBean(StepConfiguration.FILTER) && !BootClasses.hasBean(beans, StepTester.class)
+        if (!beans.containsBean(FILTER) && !BootClasses.hasBean(beans, StepTester.class)
                 && !isServedElsewhere()) {
             return "this is no servlet application, so it cannot serve the callbacks. Add spring-boot-starter-web, or set "
                     + "assent.steps.served-elsewhere=true if other instances do";
