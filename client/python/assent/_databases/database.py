@@ -110,9 +110,13 @@ class DiscardOnInterruption(contextlib.AbstractAsyncContextManager[object]):
         self._database = database
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        if error is not None and (is_interruption(error) or read_error_code(error) in DISCONNECTIONS):
+        if error is None:
+            return
+        if is_interruption(error):
+            return await self._database.discard()
+        if read_error_code(error) in DISCONNECTIONS:
             await self._database.discard()
-        elif error is not None and self._database.is_closed() and CLOSED not in getattr(error, "__notes__", ()):
+        if self._database.is_closed() and CLOSED not in getattr(error, "__notes__", ()):
             add_note(error, CLOSED)
 
 
