@@ -165,8 +165,8 @@ def check_sagas(w: World) -> None:
     w.await_states(submitted=1)
     w.cluster.call("POST", "/transaction/acknowledge", {"xid": "order", "branch": "paid", "outcome": "success"})
     w.await_states()
-    assert [(body, headers["Assent-Incarnation"]) for path, headers, body in w.receiver.calls if path == "/saga"] == [
-        (b'"order"', None)]
+    [(body, incarnation)] = [(body, headers["Assent-Incarnation"]) for path, headers, body in w.receiver.calls if path == "/saga"]
+    assert body == b'"order"' and incarnation, (body, incarnation)
     w.run(insert("a-keyed", "k"), insert("b-nested", parent="order"), insert("c-wrong", onFailure="panic"),
           insert("d-empty", steps=None))
     w.await_states(parked=4)

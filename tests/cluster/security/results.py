@@ -93,7 +93,9 @@ def a_saga_passes_a_result_on(w):
              w.step("ship", "/no", useResults=["charge"])]
     w.saga("saga", *steps, namespace="shop")
     equal(w.wait("saga", "ROLLED_BACK", "shop")["results"], {"charge": PAYMENT})
-    equal(w.saga("saga", *steps, namespace="shop")["results"], {"charge": PAYMENT})
+    w.saga("repeated", *steps[:2], namespace="shop")
+    w.wait("repeated", "COMMITTED", "shop")
+    equal(w.saga("repeated", *steps[:2], namespace="shop")["results"], {"charge": PAYMENT})
     equal(CALLS["saga", "charge", "action"], b'{"result":1}')
     equal(CALLS["saga", "plain", "action"], b"[1]")
     equal(CALLS["saga", "plain", "compensate"], b"[1]")
