@@ -161,7 +161,7 @@ struct txn_views {
                           struct sm_wait *wait, struct store_key *name);
     /* Write the pairs `signal` and `undoName`, which say what its own call undoes. */
     void (*show_undo)(struct store_txn *store, struct assent_bytes xid, struct codec_writer *out);
-    /* Only with `has_calls`: does it wait for this signal? */
+    /* Does it wait for this signal? */
     bool (*awaits_signal)(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name);
     /* Since when the work at `branch`, which may be empty, could have been done.  Counts the rows read. */
     int64_t (*find_ready_us)(struct sm *sm, struct assent_bytes xid, const struct txn *t,

@@ -138,6 +138,11 @@ bool kind_describe_no_wait(struct sm *, int64_t, struct assent_bytes, const stru
     return false;
 }
 
+bool kind_await_no_signal(struct store_txn *, struct assent_bytes, struct assent_bytes)
+{
+    return false;
+}
+
 int64_t kind_find_phase_us(struct sm *, struct assent_bytes, const struct txn *t, struct assent_bytes,
                            uint32_t *)
 {

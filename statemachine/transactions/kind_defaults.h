@@ -40,6 +40,7 @@ void kind_show_nothing(struct apply *a, struct assent_bytes xid, const struct tx
 bool kind_describe_no_wait(struct sm *sm, int64_t now_us, struct assent_bytes xid, const struct txn *t,
                            struct sm_wait *wait, struct store_key *name);
 void kind_show_no_undo(struct store_txn *store, struct assent_bytes xid, struct codec_writer *out);
+bool kind_await_no_signal(struct store_txn *store, struct assent_bytes xid, struct assent_bytes name);
 int64_t kind_find_phase_us(struct sm *sm, struct assent_bytes xid, const struct txn *t,
                            struct assent_bytes branch, uint32_t *rows);
 enum sm_fate kind_find_no_fate(struct store_txn *store, struct assent_bytes xid, const struct txn *t);

@@ -116,7 +116,7 @@ struct txn_filter {
     struct assent_bytes text;                 /* part of the reason or of the last error; empty: any */
     struct assent_bytes owner;                /* empty: any */
     struct assent_bytes kind;                 /* empty: any; else one of WORDS_KIND */
-    struct assent_bytes process;              /* empty: any; else the name of a process */
+    struct assent_bytes process_name;         /* empty: any; else the name of a process */
     const struct wait_filter *waits;          /* of a query; NULL: any */
     bool failing;
     int64_t next_after_us; /* 0: any; else its next call is due later */

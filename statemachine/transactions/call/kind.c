@@ -68,6 +68,7 @@ const struct txn_views call_views = {
     .show = txn_show_query,
     .describe_wait = kind_describe_no_wait,
     .show_undo = kind_show_no_undo,
+    .awaits_signal = kind_await_no_signal,
     .find_ready_us = kind_find_phase_us,
 };
 

@@ -180,5 +180,6 @@ const struct txn_views caller_views = {
     .show = txn_show_query,
     .describe_wait = kind_describe_no_wait,
     .show_undo = kind_show_no_undo,
+    .awaits_signal = kind_await_no_signal,
     .find_ready_us = kind_find_phase_us,
 };

@@ -255,6 +255,7 @@ const struct txn_views message_views = {
     .show = show,
     .describe_wait = describe_wait,
     .show_undo = kind_show_no_undo,
+    .awaits_signal = kind_await_no_signal,
     .find_ready_us = kind_find_phase_us,
 };
 

@@ -202,8 +202,8 @@ static bool matches_branches(struct store_txn *store, const struct txn_filter *f
                              const struct txn *t, uint64_t *bytes)
 {
     uint32_t rows = 0;
-    if (f->process.size > 0 &&
-        !(txn_get_traits(t)->has_calls && bytes_equal(txn_callback_load(store, xid).name, f->process)))
+    if (f->process_name.size > 0 &&
+        !(txn_get_traits(t)->has_calls && bytes_equal(txn_callback_load(store, xid).name, f->process_name)))
         return false;
     const bool waits = f->waits == NULL || wait_filter_matches(f->waits, xid, t, &rows);
     *bytes += (uint64_t)rows * BRANCH_EXTRA_BYTES;
@@ -274,7 +274,7 @@ static void page_row(void *data, struct assent_bytes xid, const struct txn *t)
 static void request_archived(const struct apply *a, const struct txn_filter *f)
 {
     const uint32_t ended = f->range.statuses & ~txn_unfinished();
-    if (ended == 0 || f->process.size > 0 || f->range.outcomes == 1u << TXN_OUTCOME_IN_DOUBT)
+    if (ended == 0 || f->process_name.size > 0 || f->range.outcomes == 1u << TXN_OUTCOME_IN_DOUBT)
         return;
     struct sm_lookup *lookup = lookup_request(a, QUERY_TXN_LIST_ARCHIVE);
     if (lookup == NULL)
@@ -313,7 +313,7 @@ int query_txn_list(struct apply *a)
     f.prefix = arg_bytes(a->command, QUERY_TXN_LIST_PREFIX);
     f.text = arg_bytes(a->command, QUERY_TXN_LIST_TEXT);
     f.owner = arg_bytes(a->command, QUERY_TXN_LIST_OWNER);
-    f.process = arg_bytes(a->command, QUERY_TXN_LIST_PROCESS);
+    f.process_name = arg_bytes(a->command, QUERY_TXN_LIST_PROCESS);
     f.kind = arg_bytes(a->command, QUERY_TXN_LIST_KIND);
     uint32_t position;
     if (!values_find_word(WORDS_KIND, f.kind, &position))

@@ -92,8 +92,7 @@ bool wait_filter_matches(const struct wait_filter *f, struct assent_bytes xid, c
 {
     if (f->step.size > 0 && !is_at_step(sm_read(f->sm), xid, t, f->step))
         return false;
-    if (f->signal.size > 0 && !(txn_get_traits(t)->has_calls &&
-                                txn_get_kind(t)->views->awaits_signal(sm_read(f->sm), xid, f->signal)))
+    if (f->signal.size > 0 && !txn_get_kind(t)->views->awaits_signal(sm_read(f->sm), xid, f->signal))
         return false;
     if (f->reasons == 0 && f->overdue_us == 0)
         return true;

@@ -204,6 +204,7 @@ const struct txn_views saga_views = {
     .show = show,
     .describe_wait = kind_describe_no_wait,
     .show_undo = kind_show_no_undo,
+    .awaits_signal = kind_await_no_signal,
     .find_ready_us = find_ready_us,
 };
 
