@@ -21,6 +21,7 @@ from client import ANY_STATUS, Client, Mismatch
 from node import fetch, one_node
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+BATCH = "POST /api/v1/batch"  # it refuses a bad member alone
 WAIT = "waitMs"  # who asks to wait an hour gets the answer then
 
 
@@ -135,8 +136,9 @@ class Bounds:
             operation.judge(answer, ANY_STATUS)
         except Mismatch as fault:
             self.faults.append(f"{fault} ({what})")
+        is_refused = answer.status >= 300 or (name == BATCH and any(one["status"] == 400 for one in answer.data["responses"]))
         wrong = (answer.status == 500 or (fits and answer.status == 400 and name not in self.accepted)
-                 or (not fits and answer.status < 300))
+                 or (not fits and not is_refused))
         if wrong:
             self.faults.append(f"{name}: {what} {'fits' if fits else 'does not fit'}, and the answer is {answer.status}: "
                                f"{str(answer.body)[:200]}")
