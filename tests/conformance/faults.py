@@ -44,6 +44,10 @@ class SqliteCaller(Service):
         self.file = self.world.cluster.folder / f"{self.name}.db"
         self.execute("create table journal (position integer primary key, id text not null, event text not null)")
 
+    def await_announcement(self):
+        """A step of its own could not write while its order does."""
+        super().await_announcement(self.world.services[0])
+
     def describe_database(self):
         return {"DATABASE_KIND": "sqlite", "DATABASE_PORT": "", "DATABASE_NAME": self.file, "DATABASE_USER": ""}
 

@@ -81,11 +81,11 @@ class Service:
 
         until(responds, f"{self.name} responds")
 
-    def await_announcement(self):
+    def await_announcement(self, called=None):
         """Until its probe has succeeded and it knows its database, a caller delegates."""
         def announces():
-            self.order(id := draw_id(), self.make_call({"do": "book", "id": id}, query=f"?{id}"))
-            return any("assent-query" in request.headers for request, _ in self.gateway.find(id))
+            self.order(id := draw_id(), (called or self).make_call({"do": "book", "id": id}, query=f"?{id}"))
+            return any("assent-query" in request.headers for request, _ in (called or self).gateway.find(id))
 
         if not self.is_announcing:
             self.is_announcing = until(announces, f"{self.name} announces its query")
