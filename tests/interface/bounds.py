@@ -22,6 +22,7 @@ from node import fetch, one_node
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BATCH = "POST /api/v1/batch"  # it refuses a bad member alone
+TRACE_FIELDS = "traceparent", "tracestate"  # a node drops one that is too long, and takes the request
 WAIT = "waitMs"  # who asks to wait an hour gets the answer then
 
 
@@ -182,7 +183,8 @@ class Bounds:
             for name, field in schema["properties"].items():
                 for value in self.values(field) if self.is_new(name, field) else []:
                     body = {**base, name: value}
-                    self.ask(operation, arguments, body, self.fits(body, whole), f"{name}: {str(value)[:60]!r}")
+                    is_dropped = name in TRACE_FIELDS and isinstance(value, str) and len(value) > self.plain(field)["maxLength"]
+                    self.ask(operation, arguments, body, is_dropped or self.fits(body, whole), f"{name}: {str(value)[:60]!r}")
 
 
 def other_methods(bounds, document):
