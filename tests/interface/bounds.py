@@ -21,6 +21,8 @@ from client import ANY_STATUS, Client, Mismatch
 from node import fetch, one_node
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+BATCH = "POST /api/v1/batch"  # it refuses a bad member alone
+TRACE_FIELDS = "traceparent", "tracestate"  # a node drops one that is too long, and takes the request
 WAIT = "waitMs"  # who asks to wait an hour gets the answer then
 
 
@@ -135,8 +137,9 @@ class Bounds:
             operation.judge(answer, ANY_STATUS)
         except Mismatch as fault:
             self.faults.append(f"{fault} ({what})")
+        is_refused = answer.status >= 300 or (name == BATCH and any(one["status"] == 400 for one in answer.data["responses"]))
         wrong = (answer.status == 500 or (fits and answer.status == 400 and name not in self.accepted)
-                 or (not fits and answer.status < 300))
+                 or (not fits and not is_refused))
         if wrong:
             self.faults.append(f"{name}: {what} {'fits' if fits else 'does not fit'}, and the answer is {answer.status}: "
                                f"{str(answer.body)[:200]}")
@@ -180,7 +183,8 @@ class Bounds:
             for name, field in schema["properties"].items():
                 for value in self.values(field) if self.is_new(name, field) else []:
                     body = {**base, name: value}
-                    self.ask(operation, arguments, body, self.fits(body, whole), f"{name}: {str(value)[:60]!r}")
+                    is_dropped = name in TRACE_FIELDS and isinstance(value, str) and len(value) > self.plain(field)["maxLength"]
+                    self.ask(operation, arguments, body, is_dropped or self.fits(body, whole), f"{name}: {str(value)[:60]!r}")
 
 
 def other_methods(bounds, document):
