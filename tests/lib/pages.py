@@ -1,14 +1,21 @@
-"""Reads a page of the manual, or one of its sections."""
+"""Reads a page of the manual, one of its sections, or its text for one language."""
 import re
 from pathlib import Path
 
 FENCE_OR_HEADING = re.compile(r"^```.*?^```$|^(#+) ([^\n]*)", re.DOTALL | re.MULTILINE)
+TAB = re.compile(r"^/// tab \| ([^\n]*)\n.*?^///$", re.DOTALL | re.MULTILINE)
 
 
 def read_page(address: str | Path) -> str:
-    """With `PATH#ANCHOR`, return that section with its subsections.  Empty lines before it keep the numbers of its lines."""
-    path, _, anchor = str(address).partition("#")
+    """With `PATH#ANCHOR`, return that section with its subsections.  With `PATH#ANCHOR@LABEL` or `PATH#@LABEL`, leave out
+    the tabs with other labels.  Empty lines in place of the omitted text keep the numbers of the other lines."""
+    path, _, selection = str(address).partition("#")
+    anchor, _, label = selection.partition("@")
     text = Path(path).read_text(encoding="utf-8")
+    if label:
+        if label not in TAB.findall(text):
+            raise LookupError(f"{path} has no tab {label}")
+        text = TAB.sub(lambda tab: tab[0] if tab[1] == label else "\n" * tab[0].count("\n"), text)
     if not anchor:
         return text
     headings = [found for found in FENCE_OR_HEADING.finditer(text) if found[1]]
