@@ -13,7 +13,7 @@ groups:
           summary: Node {{ $labels.instance }} is down.
           description: >-
             Three nodes tolerate only one failure. Restart the node, on an empty directory if its disk is lost.
-          runbook: docs/how-to/alerts.md#assentnodedown
+          runbook: docs/operate/alerts.md#assentnodedown
       - alert: AssentClusterDown
         # Also if the targets have vanished, as deleted pods do.  The alert then ends after a day.
         expr: >-
@@ -25,7 +25,7 @@ groups:
           summary: No node of the cluster responds.
           description: >-
             Start the nodes. If they run, Prometheus cannot reach them: check its network, CA and token.
-          runbook: docs/how-to/alerts.md#assentclusterdown
+          runbook: docs/operate/alerts.md#assentclusterdown
       - alert: AssentNoLeader
         expr: max by (job, namespace) (assent_raft_ready) == 0
         for: 30s
@@ -35,7 +35,7 @@ groups:
           description: >-
             A majority of nodes must be up and connected. See the response of /readyz and the logs (peer_unreachable,
             disk_full).
-          runbook: docs/how-to/alerts.md#assentnoleader
+          runbook: docs/operate/alerts.md#assentnoleader
       - alert: AssentLeaderChanges
         expr: max by (job, namespace) (increase(assent_raft_leader_changes_total[1h])) > 6
         labels: {severity: warning}
@@ -44,7 +44,7 @@ groups:
           description: >-
             Unless nodes were restarted, the network or a disk is stalling. Compare the disks' commit latency, or
             raise election-ms.
-          runbook: docs/how-to/alerts.md#assentleaderchanges
+          runbook: docs/operate/alerts.md#assentleaderchanges
       - alert: AssentNodesApart
         expr: >-
           min by (job, namespace) (assent_raft_peer_connected) == 0
@@ -55,7 +55,7 @@ groups:
           summary: Two running nodes cannot reach each other.
           description: >-
             The log event peer_unreachable or peer_refused gives the cause: firewall, DNS, certificate or version.
-          runbook: docs/how-to/alerts.md#assentnodesapart
+          runbook: docs/operate/alerts.md#assentnodesapart
       - alert: AssentNodeLags
         expr: max by (job, namespace, peer) (assent_raft_peer_lag_entries) > 10000
         for: 5m
@@ -65,7 +65,7 @@ groups:
           description: >-
             A lagging node cannot replace a failed one. Check its disk and network. After a long outage it catches up
             from a snapshot.
-          runbook: docs/how-to/alerts.md#assentnodelags
+          runbook: docs/operate/alerts.md#assentnodelags
       - alert: AssentClockDrift
         # The gauge keeps its value while there are no writes, also after a repair.
         expr: >-
@@ -78,7 +78,7 @@ groups:
           summary: The clocks of {{ $labels.instance }} and of the leader are {{ printf "%.2f" $value }} s apart.
           description: >-
             Check NTP on both machines. Displayed times are affected; timeouts are not.
-          runbook: docs/how-to/alerts.md#assentclockdrift
+          runbook: docs/operate/alerts.md#assentclockdrift
       - alert: AssentFeatureLevelWaits
         expr: assent_feature_level < assent_feature_level_newest
         for: 1h
@@ -88,7 +88,7 @@ groups:
           description: >-
             An upgrade is incomplete. The leader's log event feature_level_waits names the member to upgrade, start or
             remove.
-          runbook: docs/how-to/alerts.md#assentfeaturelevelwaits
+          runbook: docs/operate/alerts.md#assentfeaturelevelwaits
       - alert: AssentCertificateExpires
         expr: assent_http_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}
@@ -96,7 +96,7 @@ groups:
           summary: The certificate of {{ $labels.instance }} expires in {{ humanizeDuration $value }}.
           description: >-
             Clients and peers will then reject it. Replace the files; the node reloads them within seconds.
-          runbook: docs/how-to/alerts.md#assentcertificateexpires
+          runbook: docs/operate/alerts.md#assentcertificateexpires
       - alert: AssentOtherDtmCoordinator
         expr: max by (job, namespace) (assent_dtm_other_coordinators) > 0
         for: 1m
@@ -106,7 +106,7 @@ groups:
           description: >-
             Clients may send parts of one transaction to each. The log event etcd_other_coordinator names the entry.
             Stop that server, unless you are in the middle of a switch from DTM.
-          runbook: docs/how-to/alerts.md#assentotherdtmcoordinator
+          runbook: docs/operate/alerts.md#assentotherdtmcoordinator
       - alert: AssentOtherSeataCoordinator
         expr: max by (job, namespace) (assent_seata_other_coordinators) > 0
         for: 1m
@@ -116,7 +116,7 @@ groups:
           description: >-
             Two AT transactions may lock the same row. The log event nacos_other_coordinator names the instance.
             Stop that server, unless you are in the middle of a switch from Seata.
-          runbook: docs/how-to/alerts.md#assentotherseatacoordinator
+          runbook: docs/operate/alerts.md#assentotherseatacoordinator
 
   - name: assent-transactions
     rules:
@@ -128,7 +128,7 @@ groups:
           summary: "Participant hosts or paths with an open circuit breaker: {{ $value }}."
           description: >-
             Their transactions resume when they are back. `assentctl participants` and the console list them.
-          runbook: docs/how-to/alerts.md#assentparticipantdown
+          runbook: docs/operate/alerts.md#assentparticipantdown
       - alert: AssentCallsFail
         expr: >-
           sum by (job, namespace) (rate(assent_executor_failures_total[5m]) - rate(assent_executor_refusals_total[5m]))
@@ -140,7 +140,7 @@ groups:
           description: >-
             `assentctl txn list -A failing=true` shows the transactions, and
             `assentctl --namespace NAMESPACE events --type call` the errors in one namespace.
-          runbook: docs/how-to/alerts.md#assentcallsfail
+          runbook: docs/operate/alerts.md#assentcallsfail
       - alert: AssentTransactionsFail
         expr: >-
           sum by (job, namespace) (rate(assent_transactions_ended_total{outcome=~"gave_up|stopped"}[10m]))
@@ -152,7 +152,7 @@ groups:
           description: >-
             `assentctl txn list -A status=ROLLED_BACK` shows the reasons. Fix the participant, or raise the timeouts and
             retry limits.
-          runbook: docs/how-to/alerts.md#assenttransactionsfail
+          runbook: docs/operate/alerts.md#assenttransactionsfail
       - alert: AssentTransactionsSuspended
         expr: max by (job, namespace) (assent_transactions_suspended) > 0
         for: 5m
@@ -161,7 +161,7 @@ groups:
           summary: "Transactions that wait for an operator: {{ $value }}."
           description: >-
             They stay suspended until you resume, correct or stop them: `assentctl txn list -A status=SUSPENDED`.
-          runbook: docs/how-to/alerts.md#assenttransactionssuspended
+          runbook: docs/operate/alerts.md#assenttransactionssuspended
       - alert: AssentTransactionsInDoubt
         expr: max by (job, namespace) (assent_transactions_unresolved{outcome="IN_DOUBT"}) > 0
         labels: {severity: critical}
@@ -169,7 +169,7 @@ groups:
           summary: "Transactions whose decision a restore may have lost: {{ $value }}."
           description: >-
             They hold their locks until you settle them: `assentctl txn list -A outcome=IN_DOUBT`.
-          runbook: docs/how-to/alerts.md#assenttransactionsindoubt
+          runbook: docs/operate/alerts.md#assenttransactionsindoubt
       - alert: AssentOutcomesNotReviewed
         expr: max by (job, namespace, outcome) (assent_transactions_unresolved{outcome!="IN_DOUBT"}) > 0
         labels: {severity: warning}
@@ -179,7 +179,7 @@ groups:
             Their data may disagree with their status. Check those of `assentctl txn list -A
             outcome={{ $labels.outcome }}`, then run `assentctl --namespace NAMESPACE txn settle XID --decision reviewed
             --by WHO --reason WHY`.
-          runbook: docs/how-to/alerts.md#assentoutcomesnotreviewed
+          runbook: docs/operate/alerts.md#assentoutcomesnotreviewed
       - alert: AssentTransactionHangs
         expr: max by (job, namespace) (assent_transaction_overdue_seconds) > 3600
         for: 5m
@@ -189,7 +189,7 @@ groups:
           description: >-
             See what it waits for in `assentctl txn list -A order=oldest overdueMs=3600000`.
             Raise this threshold if your transactions may take longer.
-          runbook: docs/how-to/alerts.md#assenttransactionhangs
+          runbook: docs/operate/alerts.md#assenttransactionhangs
       - alert: AssentCallsQueue
         expr: max by (job, namespace) (assent_executor_queued) > 1000
         for: 5m
@@ -199,7 +199,7 @@ groups:
           description: >-
             Participants are slower than transactions arrive. Look for the slowest on the page Participants of the
             console, and check `assentctl limit list`, branch-calls and branch-calls-per-host.
-          runbook: docs/how-to/alerts.md#assentcallsqueue
+          runbook: docs/operate/alerts.md#assentcallsqueue
       - alert: AssentOrphans
         expr: max by (job, namespace) (assent_database_orphans) > 0
         for: 10m
@@ -208,7 +208,7 @@ groups:
           summary: "Orphaned prepared branches in databases: {{ $value }}."
           description: >-
             They hold locks. `assentctl resource prepared NAME` and the console list them with their next action.
-          runbook: docs/how-to/alerts.md#assentorphans
+          runbook: docs/operate/alerts.md#assentorphans
       - alert: AssentPreparedLong
         expr: max by (job, namespace) (assent_database_prepared_oldest_seconds) > 900
         for: 1m
@@ -217,7 +217,7 @@ groups:
           summary: A branch has been prepared in a database for {{ humanizeDuration $value }}.
           description: >-
             It holds locks and blocks PostgreSQL's vacuum. Decide its transaction, or make its database reachable.
-          runbook: docs/how-to/alerts.md#assentpreparedlong
+          runbook: docs/operate/alerts.md#assentpreparedlong
       - alert: AssentHeuristicOutcome
         # A heuristic outcome until it is reviewed; an unverified one for at most an hour.
         expr: >-
@@ -230,7 +230,7 @@ groups:
           description: >-
             The databases may be inconsistent. `assentctl txn list -A outcome=HEURISTIC,UNVERIFIED` shows the
             transactions; check and repair their rows, then settle them as reviewed.
-          runbook: docs/how-to/alerts.md#assentheuristicoutcome
+          runbook: docs/operate/alerts.md#assentheuristicoutcome
 
   - name: assent-requests
     rules:
@@ -244,7 +244,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of HTTP requests fail with a server error."
           description: >-
             503: no leader, or overload. 504: timeout. 507: no space. See the dashboard's panel "Errors by code".
-          runbook: docs/how-to/alerts.md#assenthttperrors
+          runbook: docs/operate/alerts.md#assenthttperrors
       - alert: AssentNativeErrors
         expr: >-
           sum by (job, namespace) (rate(assent_rpc_failed_total[5m]))
@@ -256,7 +256,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of native protocol requests fail."
           description: >-
             Programs that use the C library get errors. Check for a leader, then for disk space.
-          runbook: docs/how-to/alerts.md#assentnativeerrors
+          runbook: docs/operate/alerts.md#assentnativeerrors
       - alert: AssentSlowWrites
         expr: >-
           histogram_quantile(0.99, sum by (job, namespace, le) (rate(assent_log_quorum_commit_seconds_bucket[5m])))
@@ -267,7 +267,7 @@ groups:
           summary: The p99 write latency is {{ printf "%.2f" $value }} s.
           description: >-
             Each write waits for the disks of a majority and the network between them. Find the slow one.
-          runbook: docs/how-to/alerts.md#assentslowwrites
+          runbook: docs/operate/alerts.md#assentslowwrites
       - alert: AssentSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, namespace, instance, le)
@@ -278,7 +278,7 @@ groups:
           summary: The p99 fsync latency on {{ $labels.instance }} is {{ printf "%.2f" $value }} s.
           description: >-
             The disk is shared or failing. Give the data directory its own disk.
-          runbook: docs/how-to/alerts.md#assentslowdisk
+          runbook: docs/operate/alerts.md#assentslowdisk
       - alert: AssentCommandsQueue
         expr: max by (job, namespace) (assent_raft_queued_bytes) > 33554432
         for: 1m
@@ -287,7 +287,7 @@ groups:
           summary: Commands of {{ humanize1024 $value }}B wait to be committed.
           description: >-
             At queue-mb (64) requests get BUSY. Clients write faster than the disks or the network allow.
-          runbook: docs/how-to/alerts.md#assentcommandsqueue
+          runbook: docs/operate/alerts.md#assentcommandsqueue
       - alert: AssentCapacityHigh
         # Only leaders report the ratio.  A former leader's samples leave the average within five minutes.
         expr: max by (job, namespace) (avg_over_time(assent_capacity_used_ratio[5m])) >= 0.8
@@ -298,7 +298,7 @@ groups:
           description: >-
             `assentctl status` names the fullest resource and the busiest namespaces. Add to that resource, or move
             a namespace to another cluster.
-          runbook: docs/how-to/alerts.md#assentcapacityhigh
+          runbook: docs/operate/alerts.md#assentcapacityhigh
 
   - name: assent-space
     rules:
@@ -313,7 +313,7 @@ groups:
           description: >-
             A node needs space for two more snapshots plus 1 GiB, and for twice its reserve. Free some; no restart is
             needed.
-          runbook: docs/how-to/alerts.md#assentdiskfills
+          runbook: docs/operate/alerts.md#assentdiskfills
       - alert: AssentDiskStalled
         expr: assent_disk_stalled == 1
         labels: {severity: critical}
@@ -322,7 +322,7 @@ groups:
           description: >-
             The node cannot lead or count towards a majority. Check the device; the node returns by itself when the
             disk does.
-          runbook: docs/how-to/alerts.md#assentdiskstalled
+          runbook: docs/operate/alerts.md#assentdiskstalled
       - alert: AssentDiskFull
         expr: assent_raft_no_space == 1
         labels: {severity: critical}
@@ -330,7 +330,7 @@ groups:
           summary: The disk of {{ $labels.instance }} is full.
           description: >-
             The node cannot lead. If all disks are full, commands are rejected. Free some space; no restart is needed.
-          runbook: docs/how-to/alerts.md#assentdiskfull
+          runbook: docs/operate/alerts.md#assentdiskfull
       - alert: AssentStateFills
         expr: assent_state_used_bytes / assent_state_limit_bytes > 0.8
         for: 5m
@@ -339,7 +339,7 @@ groups:
           summary: The state on {{ $labels.instance }} uses {{ humanizePercentage $value }} of its limit.
           description: >-
             At the limit new transactions are rejected. Raise state-map-gb on each node, or shorten the retention.
-          runbook: docs/how-to/alerts.md#assentstatefills
+          runbook: docs/operate/alerts.md#assentstatefills
       - alert: AssentSnapshotsFail
         expr: assent_raft_snapshot_failures > 0
         for: 2m
@@ -349,7 +349,7 @@ groups:
           description: >-
             The log grows until the node accepts no more entries. The log event snapshot_failed gives the cause,
             usually a full disk.
-          runbook: docs/how-to/alerts.md#assentsnapshotsfail
+          runbook: docs/operate/alerts.md#assentsnapshotsfail
       - alert: AssentSnapshotLate
         expr: assent_raft_memory_bytes / assent_raft_memory_limit_bytes > 0.5
         for: 2m
@@ -359,7 +359,7 @@ groups:
           description: >-
             Snapshots are slow or failing. The node stops accepting entries at the limit if they fail, and at four
             times the limit otherwise.
-          runbook: docs/how-to/alerts.md#assentsnapshotlate
+          runbook: docs/operate/alerts.md#assentsnapshotlate
       - alert: AssentSnapshotsOften
         expr: >-
           increase(assent_raft_snapshots_taken_total[1h]) > 30 unless
@@ -369,7 +369,7 @@ groups:
           summary: "{{ $labels.instance }} took {{ printf \"%.0f\" $value }} snapshots within an hour."
           description: >-
             Each one writes the whole state. Remove options that fix the snapshot interval, or free disk space.
-          runbook: docs/how-to/alerts.md#assentsnapshotsoften
+          runbook: docs/operate/alerts.md#assentsnapshotsoften
       - alert: AssentStateDamaged
         expr: assent_state_found_damaged == 1
         labels: {severity: warning}
@@ -377,7 +377,7 @@ groups:
           summary: The state on {{ $labels.instance }} was corrupt.
           description: >-
             The node has rebuilt it. The disk is likely to corrupt data again: replace it.
-          runbook: docs/how-to/alerts.md#assentstatedamaged
+          runbook: docs/operate/alerts.md#assentstatedamaged
       - alert: AssentStatesDiffer
         expr: max by (job, namespace) (assent_state_disputed) == 1
         labels: {severity: critical}
@@ -385,7 +385,7 @@ groups:
           summary: The states of the nodes differ, and none has a majority.
           description: >-
             At least one node gives wrong responses. Start every member, so that a majority can decide. Empty no directory yet.
-          runbook: docs/how-to/alerts.md#assentstatesdiffer
+          runbook: docs/operate/alerts.md#assentstatesdiffer
 
   - name: assent-archive
     rules:
@@ -397,7 +397,7 @@ groups:
           summary: Rows of an outbox table do not become messages.
           description: >-
             A row is parked, or the leader cannot keep up or read the table. `assentctl outbox list` shows which.
-          runbook: docs/how-to/alerts.md#assentoutboxbacklog
+          runbook: docs/operate/alerts.md#assentoutboxbacklog
       - alert: AssentArchiveLags
         # The minimum, because a node that is cut off sees an old backlog.
         expr: min by (job, namespace) (assent_archive_lag_seconds) > 60
@@ -407,7 +407,7 @@ groups:
           summary: The archive is {{ humanizeDuration $value }} behind.
           description: >-
             The backlog stays in the state, which grows towards its limit. `assentctl archive status` shows the error.
-          runbook: docs/how-to/alerts.md#assentarchivelags
+          runbook: docs/operate/alerts.md#assentarchivelags
       - alert: AssentArchiveGap
         expr: max by (job, namespace) (assent_archive_missing_records) > 0
         labels: {severity: critical}
@@ -415,4 +415,4 @@ groups:
           summary: "Records that the archive has lost: {{ $value }}."
           description: >-
             Its database was restored or failed over, and the cluster no longer has them. The table gaps says when.
-          runbook: docs/how-to/alerts.md#assentarchivegap
+          runbook: docs/operate/alerts.md#assentarchivegap

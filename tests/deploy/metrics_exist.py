@@ -16,8 +16,8 @@ from databases import Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import free_ports, until  # noqa: E402
 
-FILES = ("deploy/prometheus/assent-alerts.yaml", "deploy/grafana/assent.json", "docs/how-to/monitoring.md",
-         "docs/how-to/troubleshooting.md", "docs/how-to/alerts.md")
+FILES = ("deploy/prometheus/assent-alerts.yaml", "deploy/grafana/assent.json", "docs/operate/monitoring.md",
+         "docs/operate/alerts.md")
 LINE = re.compile(r"^(assent_\w+)(?:{(.*)})? (\S+)$", re.MULTILINE)
 LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 # A name, and the matchers or the labels behind it; in JSON quotes are escaped.
@@ -155,7 +155,7 @@ def run_suggested_commands(sources: str, cluster: Cluster, pg: Postgres) -> None
         {"branch": "b", "resource": "bank"}]}, "shop")
     pg.execute(f"begin; prepare transaction '{begun['preparedIds']['b']}'")
     texts = []
-    for file in FILES[0], "docs/how-to/alerts.md":
+    for file in FILES[0], "docs/operate/alerts.md":
         with open(os.path.join(sources, file), encoding="utf-8") as text:
             texts.append(" ".join(text.read().split()).replace("{{ $labels.outcome }}", "HEURISTIC"))
     commands = set(re.findall(r"`assentctl ([^`]*)`", " ".join(texts)))

@@ -16,7 +16,7 @@ from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 SOURCES = Path(__file__).resolve().parents[2]
 RULES = (SOURCES / "deploy/prometheus/assent-alerts.yaml").read_text(encoding="utf-8")
-RUNBOOKS = (SOURCES / "docs/how-to/alerts.md").read_text(encoding="utf-8")
+RUNBOOKS = (SOURCES / "docs/operate/alerts.md").read_text(encoding="utf-8")
 EXIT_USAGE = 2
 
 
@@ -57,7 +57,7 @@ class Prometheus:
 
     def list_commands(self, name, values):
         """The commands in the alert and in its runbook, with the placeholders filled in."""
-        runbook = RUNBOOKS.split(f"\n## {name}\n")[1].split("\n## ")[0]
+        runbook = RUNBOOKS.split(f"\n### {name}\n")[1].split("\n### ")[0]
         text = " ".join(f"{self.fired[name]['annotations']['description']} {runbook}".split())
         values = {"NAMESPACE": "shop", "WHO": "ann", "WHY": "a test", **values}
         return [[values.get(word, word) for word in command.split()]

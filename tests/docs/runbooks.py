@@ -23,7 +23,7 @@ HOSTS = "abcde"
 
 class Page:
     def __init__(self, name, cluster, pg, words=()):
-        self.blocks = blocks_of(f"{SOURCES}/docs/{name if '/' in name else 'how-to/' + name}", name)
+        self.blocks = blocks_of(f"{SOURCES}/docs/{name}", name)
         self.cluster, self.pg, self.words = cluster, pg, dict(words)
 
     def __enter__(self):
@@ -81,7 +81,7 @@ def repair_a_saga(cluster, pg):
     cluster.call("POST", "/transaction/saga", {"xid": "order-9", "onFailure": "retry", "steps": [
         {"branch": "stock", "actionUrl": f"http://{bank}/old", "retryLimit": 1, "retryBaseMs": 10,
          "payload": {"account": "alice", "amount": -1}}]}, "shop")
-    with Page("stuck-transactions.md", cluster, pg, {"stock.example/take": f"{bank}/action"}) as page:
+    with Page("operate/repairs.md#repair-a-stuck-transaction", cluster, pg, {"stock.example/take": f"{bank}/action"}) as page:
         page.repeat()
         page.run()
         page.run()
@@ -90,7 +90,7 @@ def repair_a_saga(cluster, pg):
 
 def restore_the_archive(cluster, pg):
     cluster.call("PUT", "/resource/history", pg.resource)
-    with Page("archive.md", cluster, pg) as page:
+    with Page("operate/archive.md", cluster, pg) as page:
         page.run()
         page.run()
         cluster.call("PUT", "/archive", {"resource": "history", "keepMs": 0})
@@ -114,11 +114,12 @@ def restore_the_cluster(cluster, pg):
             {"branch": "b", "confirmUrl": "", "cancelUrl": ""}]}, namespace)
     cluster.call("POST", "/sequence/invoices", {})
     cluster.ctl("identity", "add", "ann", "--role", "admin", check=True)
-    with Page("backup-restore.md", cluster, pg, {"https://a.example:8080": cluster.nodes[0].url}) as page:
+    with Page("operate/backups.md#backup", cluster, pg) as page:
         page.run()
         page.run()
-        cluster.call("POST", "/transaction/commit", {"xid": "order-17"}, "shop")
-        await_archived(cluster)
+    cluster.call("POST", "/transaction/commit", {"xid": "order-17"}, "shop")
+    await_archived(cluster)
+    with Page("operate/backups.md#restore", cluster, pg, {"https://a.example:8080": cluster.nodes[0].url}) as page:
         page.run(*cluster.nodes)
         volume = cluster.nodes[0].data  # a new volume that belongs to the service's user
         (volume / "lost+found").mkdir()
@@ -129,7 +130,7 @@ def restore_the_cluster(cluster, pg):
         page.run(*cluster.nodes)
         page.repeat(cluster.nodes[0])
         page.run(cluster.nodes[0])
-        with Page("in-doubt.md", cluster, pg) as settling:
+        with Page("operate/backups.md#in-doubt-transactions", cluster, pg) as settling:
             settling.repeat()
             assert "in-doubt" in cluster.ctl("settings", "set", "presumeAbort:=true", "--reason", "too early").stderr
             while settling.blocks:
@@ -181,7 +182,7 @@ def recover_from_a_survivor(cluster, pg):
     for node in cluster.nodes[1:]:
         node.kill()
     del cluster.peers[3:]  # its configuration still names the first three members
-    with Page("disaster-recovery.md", cluster, pg, {"https://a.example:8080": survivor.url}) as page:
+    with Page("operate/backups.md#recover-from-one-survivor", cluster, pg, {"https://a.example:8080": survivor.url}) as page:
         page.run()
         page.run(survivor)
         page.run(survivor)

@@ -143,13 +143,13 @@ start newer
 ctl txn show kept | grep -q kept || die 'the upgrade lost a transaction'
 stop
 
-say 'restore the backup as root, with the commands of docs/how-to/backup-restore.md'
+say 'restore the backup as root, with the commands of docs/operate/backups.md'
 start lost
 ctl snapshot save /root/assent.snap >/dev/null
 before=$(ctl --json status | grep -o '"clusterId": *"[0-9a-f]*"')
 stop
 awk '/^## Restore$/ { on = 1 } /^2\. On one machine/ { exit } /^```/ { block = on && $0 == "```sh"; next } block' \
-    "$here/../../docs/how-to/backup-restore.md" |
+    "$here/../../docs/operate/backups.md" |
     sed '/^systemctl /d; s,/backup/,/root/,g' >"$root/root/restore"
 in_root sh -e /root/restore
 [ -z "$(in_root find /var/lib/assent ! -user assent)" ] || die 'the restore left files that the service does not own'
