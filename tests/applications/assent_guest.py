@@ -1,4 +1,4 @@
-"""A pytest plugin that gives an application the set-up of docs/tutorial/steps-python.md, and runs a step before its tests.
+"""A pytest plugin that gives an application the set-up of docs/start/quickstart.md, and runs a step before its tests.
 
 compare.py loads it, and sets the variables GUEST_*.  A Django project needs pytest-django; any other needs SQLAlchemy."""
 import logging

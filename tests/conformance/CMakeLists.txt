@@ -12,9 +12,10 @@ add_test(NAME conformance_faults COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/
 add_test(NAME go_typescript_libraries COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/libraries.py ${PLAIN_BUILD})
 add_test(NAME go_typescript_install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_from_git.sh)
 set_tests_properties(go_typescript_install PROPERTIES TIMEOUT 600 LABELS integration)
-foreach(language go typescript)
+foreach(label Go TypeScript)
+    string(TOLOWER ${label} language)
     add_test(NAME ${language}_tutorial COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/tutorial.py ${CMAKE_SOURCE_DIR}
-        ${PLAIN_BUILD} docs/tutorial/steps-${language}.md)
+        ${PLAIN_BUILD} "docs/start/quickstart.md#@${label}")
 endforeach()
 set_tests_properties(conformance_postgresql conformance_mariadb conformance_stacks conformance_pooler conformance_faults
     go_typescript_libraries go_tutorial typescript_tutorial PROPERTIES TIMEOUT 1200 COST 200 LABELS integration

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Types the commands of pages as a reader would, in one shell, and compares what comes with what they print.
 
-    commands.py SOURCES BUILD PAGE...       PAGE#ANCHOR stands for one section of a page
+    commands.py SOURCES BUILD PAGE...       PAGE#ANCHOR stands for one section, and PAGE#@LABEL for one language
 
 Commands are the blocks marked `sh`.  A block marked `text` after one of them shows what comes: its lines must appear
 in this order without others between them, except where it says `...`, which stands for anything.  Numbers of

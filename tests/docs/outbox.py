@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/tutorial/outbox.md as written, with its servers on their usual ports in a private network.
+"""Follows the example of docs/build/outbox.md as written, with its servers on their usual ports in a private network.
 
     outbox.py SOURCES BUILD"""
 import re
@@ -10,12 +10,13 @@ import commands
 from brokers import Kafka
 from databases import Postgres
 from isolation import isolate_network
+from pages import read_page
 
-PAGE = "docs/tutorial/outbox.md"
+PAGE = "docs/build/outbox.md#an-order-with-its-kafka-event"
 
 
 def main(sources, build):
-    program = re.search(r"cat > shop.py.*?\n(.*?)^EOF", (Path(sources) / PAGE).read_text(), re.DOTALL | re.MULTILINE)[1]
+    program = re.search(r"cat > shop.py.*?\n(.*?)^EOF", read_page(Path(sources) / PAGE), re.DOTALL | re.MULTILINE)[1]
     ours = [line for line in program.splitlines() if re.search(r"assent|outbox|first", line)]
     assert len(ours) <= 5 and all(line.endswith("# assent") for line in ours), ours
     kafka = Kafka(build, port=9092)

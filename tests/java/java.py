@@ -2,9 +2,9 @@
 """Tests and measures the Java libraries against private servers.
 
     java.py BUILD CACHE install                   builds the libraries if they have changed, as every other part does first
-    java.py BUILD CACHE tutorial                  follows the two tutorials of docs/modes/xa.md, and that of steps
+    java.py BUILD CACHE tutorial                  follows the two tutorials of docs/modes/xa.md, and the quickstart
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
-    java.py BUILD CACHE brokers [ORDERS]          follows docs/tutorial/brokers.md, and kills its parts; see chain/orders.py
+    java.py BUILD CACHE brokers [ORDERS]          follows the saga of docs/modes/sagas.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE fixture [CLASS...]        runs those of @AssentTest, in fixture/src/ and in the example project
@@ -190,8 +190,8 @@ def run_fixture(build, cache, folder, classes):
     process = (EXAMPLE / "src/main/java/shop/Fulfilment.java").read_text(encoding="utf-8").split("\n\n", 2)[2]
     assert process in (SOURCES / "docs/reference/processes-java.md").read_text(encoding="utf-8")
     recipes = (HERE / "fixture/src/assent/fixture/Recipes.java").read_text(encoding="utf-8")
-    for name in "retry-a-request.md", "why-an-order-failed.md":
-        [recipe] = re.findall(r"```java\n(.*?)```", (SOURCES / "docs/how-to" / name).read_text(encoding="utf-8"), re.DOTALL)
+    for name in "make-a-request-safe-to-retry", "find-out-why-an-order-failed":
+        [recipe] = re.findall(r"```java\n(.*?)```", read_page(SOURCES / f"docs/build/failures.md#{name}"), re.DOTALL)
         assert textwrap.indent(recipe, "    ") in recipes, name
     checkout = (HERE / "fixture/src/assent/fixture/CheckoutTest.java").read_text(encoding="utf-8").split("*/\n", 1)[1]
     assert checkout in (SOURCES / "docs/how-to/test-your-service.md").read_text(encoding="utf-8")
@@ -304,13 +304,16 @@ def run_tutorial(build, cache, folder, _):
                            env={**os.environ, "ASSENT_ENDPOINTS": node.address})
         assert follow_page(second, servers, project, replacements, environment) == ("5000", "15000")
         (folder / "steps").mkdir()
-        replacements |= {"git clone -q": "true", "9003": str(free_ports(1)[0])}  # the first page has cloned it
-        follow_page("tutorial/steps-spring.md", servers, folder / "steps", replacements, environment)
+        # The node and the library are there already.  The quickstart's tests in the other languages run its first block.
+        replacements |= {"make programs": "exit", "mvn -q -f ../client/java install": "true", "9003": str(free_ports(1)[0])}
+        environment |= {"ASSENT_ENDPOINTS": node.address, "ASSENT_PROPAGATION_KEY": os.urandom(32).hex()}
+        follow_page("start/quickstart.md#@Java", servers, folder / "steps", replacements, environment)
 
 
 def run_brokers(build, cache, folder, arguments):
     """Maven and pip run first, because the brokers get no network."""
-    project, page = folder / "project", (SOURCES / "docs/tutorial/brokers.md").read_text(encoding="utf-8")
+    section = "modes/sagas.md#a-saga-over-kafka-and-rabbitmq"
+    project, page = folder / "project", read_page(SOURCES / "docs" / section)
     project.mkdir()
     (project / "pom.xml").write_text(re.findall(r"```xml\n(.*?)```", page, re.DOTALL)[0], encoding="utf-8")
     install_library(cache)
@@ -334,7 +337,7 @@ def run_brokers(build, cache, folder, arguments):
         replacements = {":8080": f":{servers.cluster.nodes[0].ports['http']}", ":5432": f":{servers.postgresql.port}",
                         ":9092": f":{kafka.port}", "pip install": "true",
                         "mvn -q compile dependency:copy-dependencies": compile_stock}
-        assert follow_page("tutorial/brokers.md", servers, project, replacements, environment)[0] == "40"
+        assert follow_page(section, servers, project, replacements, environment)[0] == "40"
         assert servers.psql("select stock from item") == "4"
         run_orders(servers, [kafka, rabbit], project, environment, int(arguments[0]) if arguments else 300)
 

@@ -32,7 +32,7 @@ set_tests_properties(outbox_tutorial PROPERTIES TIMEOUT 900 LABELS "python;docs;
     SKIP_RETURN_CODE 77 ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${PLAIN_BUILD}/python/wheels;PIP_COMPILE=0")
 
 add_test(NAME python_steps_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
-    ${PLAIN_BUILD} docs/tutorial/steps-python.md)
+    ${PLAIN_BUILD} "docs/start/quickstart.md#@Python")
 set_tests_properties(python_steps_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs;integration"
     FIXTURES_REQUIRED python ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${PLAIN_BUILD}/python/wheels;PIP_COMPILE=0")
 

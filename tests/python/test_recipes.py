@@ -1,23 +1,30 @@
-"""The examples of the how-to guides do what their pages say."""
+"""The examples of docs/build/failures.md do what that page says."""
 import logging
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import test_processes
+from pages import read_page
 from processes import until
+from servers import SOURCES
 from sqlalchemy import text
-from test_processes import for_servers, read_example
+from test_processes import for_servers
 
 import assent
 
 shop = test_processes.shop
 
 
-def load_example(shop, page, name, charge):
+def read_example(section, language):
+    return re.search(rf"(?s)```{language}\n(.*?)```", read_page(SOURCES / f"docs/build/failures.md#{section}"))[1]
+
+
+def load_example(shop, section, name, charge):
     step = shop.steps.saga_step(compensate=lambda session: shop.events.append("refund"))(charge)
     names = {"sessions": shop.sessions, "client": shop.client, "text": text, "log": logging.getLogger("shop"), "charge": step}
-    exec(read_example(f"how-to/{page}", "```python"), names)
+    exec(read_example(section, "python"), names)
     return names[name]
 
 
@@ -37,8 +44,8 @@ def test_a_repeated_request_waits_for_the_first_and_gets_its_response(shop):
 
     with shop.engine.begin() as connection:
         connection.execute(text("drop table if exists checkout"))
-        connection.execute(text(read_example("how-to/retry-a-request.md", "```sql")))
-    check_out = load_example(shop, "retry-a-request.md", "check_out", charge)
+        connection.execute(text(read_example("make-a-request-safe-to-retry", "sql")))
+    check_out = load_example(shop, "make-a-request-safe-to-retry", "check_out", charge)
     with ThreadPoolExecutor() as threads:
         first = threads.submit(check_out, "cart-1", 2500)
         assert is_charging.wait(60)
@@ -51,7 +58,7 @@ def test_the_business_key_leads_to_the_failed_step(shop, caplog):
     def charge(session, cents: int):
         raise assent.Refused("the card was declined")
 
-    order = load_example(shop, "why-an-order-failed.md", "order", charge)
+    order = load_example(shop, "find-out-why-an-order-failed", "order", charge)
     with caplog.at_level(logging.INFO, "shop"), pytest.raises(assent.Refused):
         order(17, 2500)
     [listed] = shop.client.request("GET", "transactions?businessKey=order-17")["transactions"]

@@ -7,6 +7,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"time"
@@ -94,6 +96,101 @@ func UseConnect(service *assent.Service[pgx.Tx]) (*connect.Server, *connect.Clie
 	stock := connect.NewClient(assentconnect.NewTransport(http.DefaultClient, "http://stock:8080"),
 		assentconnect.ClientInterceptor(service.Client))
 	return server, stock
+}
+
+type reserveStep = func(context.Context, int) (struct{}, error)
+
+func DeclareStep(service *assent.Service[pgx.Tx]) reserveStep {
+	take := func(ctx context.Context, tx pgx.Tx, books int) (struct{}, error) {
+		tag, err := tx.Exec(ctx, "update stock set books = books - $1 where books >= $1", books)
+		if err == nil && tag.RowsAffected() == 0 {
+			err = fmt.Errorf("out of stock: %w", assent.ErrRefused)
+		}
+		return struct{}{}, err
+	}
+	release := func(ctx context.Context, tx pgx.Tx, call assent.Call[int, struct{}]) error {
+		_, err := tx.Exec(ctx, "update stock set books = books + $1", call.Argument)
+		return err
+	}
+	reserve := assent.Saga(service, "reserve", take, release)
+	return reserve
+}
+
+func CallStep(ctx context.Context, service *assent.Service[pgx.Tx], reserve reserveStep) error {
+	return service.Transaction(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := reserve(ctx, 2); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, "insert into orders values (2)")
+		return err
+	})
+}
+
+func CallService(ctx context.Context, service *assent.Service[pgx.Tx], body io.Reader) error {
+	transport, err := service.Transport(nil, "https://stock:8443")
+	if err != nil {
+		return err
+	}
+	stock := &http.Client{Transport: transport}
+	return service.Transaction(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		request, err := http.NewRequestWithContext(ctx, "POST", "https://stock:8443/reservations", body)
+		if err != nil {
+			return err
+		}
+		response, err := stock.Do(request)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return errors.New(response.Status)
+		}
+		return nil
+	})
+}
+
+type Receipt struct {
+	Number int64
+	Cents  int
+	Coupon assent.Removed `json:",omitzero"`
+}
+
+type paymentProvider interface {
+	Charge(ctx context.Context, key string, cents int) error
+	RefundIfCharged(ctx context.Context, key string) error
+}
+
+func DeclarePayment(service *assent.Service[pgx.Tx], provider paymentProvider) func(context.Context, int) (struct{}, error) {
+	pay := assent.Saga(service, "pay", func(ctx context.Context, tx pgx.Tx, cents int) (struct{}, error) {
+		if err := provider.Charge(ctx, service.StepID(ctx), cents); err != nil {
+			return struct{}{}, err
+		}
+		_, err := tx.Exec(ctx, "insert into ledger values ($1)", cents)
+		return struct{}{}, err
+	}, func(ctx context.Context, tx pgx.Tx, call assent.Call[int, struct{}]) error {
+		err := provider.RefundIfCharged(ctx, service.StepID(ctx))
+		if err == nil && call.HasCommitted {
+			_, err = tx.Exec(ctx, "insert into ledger values ($1)", -call.Argument)
+		}
+		return err
+	}, assent.AlwaysCompensate())
+	return pay
+}
+
+func UseSend(ctx context.Context, service *assent.Service[pgx.Tx], id string) error {
+	return service.Transaction(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "insert into orders values ($1)", id); err != nil {
+			return err
+		}
+		return service.Send(ctx, tx, "kafka://events/orders", map[string]string{"id": id}, assent.Key(id))
+	})
+}
+
+func UseStart(ctx context.Context, service *assent.Service[pgx.Tx], tx pgx.Tx, reserveURL, releaseURL, id string) (string, error) {
+	xid, err := service.Start(ctx, tx, assent.Plan{Steps: []assent.PlanStep{
+		{ActionURL: reserveURL, CompensateURL: releaseURL, Payload: id},
+	}})
+	return xid, err
 }
 
 func UseReceive(service *assent.Service[pgx.Tx]) {

@@ -14,6 +14,7 @@ declare global {
   const charge: Step<number, string>;
   const orderFromSupplier: Step<number, void>;
   const orderFromPartner: Step<number, void>;
+  const provider: { charge(key: string | undefined, cents: number): Promise<void>; refundIfCharged(key?: string): Promise<void> };
   function refund(tx: unknown, payment: string): Promise<void>;
   function markCancelled(tx: unknown, id: number): Promise<void>;
   class AppModule {}

@@ -1,4 +1,4 @@
-"""Sends orders of three steps to the two consumers of docs/tutorial/brokers.md, and kills everything in turn.
+"""Sends orders of three steps to the two consumers of docs/modes/sagas.md, and kills everything in turn.
 
 Each order has rows of its own, and a trigger records each change of them.  The consumers reach the cluster through a proxy, which
 kills one of them in place of passing its acknowledgement on.  An operator retries orders at any moment, and adds the funds for
