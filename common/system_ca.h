@@ -1,5 +1,6 @@
 /* Where the system keeps its certificate authorities.  A library knows only the place of the distribution
- * that built it, whereas the programs of `make dist` run on any. */
+ * that built it, whereas the programs of `make dist` run on any.  The first readable one of the files below
+ * is used. */
 #ifndef COMMON_SYSTEM_CA_H
 #define COMMON_SYSTEM_CA_H
 

@@ -8,7 +8,14 @@
  * that kind.
  *
  * If that session is lost, or its leader, the catalog is all that is left.  The next try or the cancel then
- * asks it whether the statements can reach such a table. */
+ * asks it whether the statements can reach such a table.  A write is suspected, and the transaction is
+ * UNVERIFIED, in these cases:
+ *
+ *     the try is repeated       the repetition writes to such a table
+ *                               the branch calls a procedure
+ *     the try is rolled back    the statements name such a table
+ *                               a trigger, routine or view of the database names such a table, and the
+ *                               account may read its definition */
 #include "node/databases/databases_private.h"
 
 #include <string.h>

@@ -7,8 +7,8 @@
  * Routes of a host that shed calls may be one service, so they also share a second window.  Within it started
  * transactions go first.
  *
- * Calls whose time limit is shorter than the default have routes of their own for each namespace, so that
- * their timeouts affect nobody else.
+ * Calls whose time limit is shorter than the default (branch-timeout-ms) have routes of their own for each
+ * namespace, so that their timeouts affect nobody else.
  *
  *   host.c        finds, creates and forgets these objects; circuit breakers
  *   schedule.c    queues, and the choice among the flows

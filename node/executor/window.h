@@ -10,6 +10,8 @@
  *                                      among answers is not taken as overload
  *   a call times out                   it shrinks to what the participant answers in half that time
  *
+ * Shed calls can lower the limit to WINDOW_MIN, and timeouts to WINDOW_INITIAL.
+ *
  * Pure: the caller supplies the time. */
 #ifndef NODE_WINDOW_H
 #define NODE_WINDOW_H

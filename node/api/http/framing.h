@@ -5,7 +5,13 @@
  * the parsed fields are checked here.  0.9.75 is lenient at every setting: it takes a name with a space
  * before its colon for another name, joins a folded line to the name of the field, and cuts a value at
  * a NUL.  For that version the lines are checked here too.  The version is that of the library which is
- * loaded, because both have the same soname. */
+ * loaded, because both have the same soname.
+ *
+ * A request gets 400, and its connection is closed, if it has:
+ *   - a space before a header's colon, a folded header, or a control character;
+ *   - conflicting lengths, or a length together with Transfer-Encoding;
+ *   - no Host, or more than one;
+ *   - more than one Idempotency-Key, X-Assent-Namespace, Origin or Authorization. */
 #ifndef NODE_FRAMING_H
 #define NODE_FRAMING_H
 
