@@ -33,6 +33,8 @@ type callPayload struct {
 // The call fails at once if the work, or its first failed step in any service, declines with an error that matches
 // ErrRefused. After any other error it is repeated. Call fails only with a *CallError, after the committed steps of the
 // attempt have been compensated. The options are Timeout, Isolation and RetryFor.
+//
+// A panic counts as an error that is repeated. A *CallError has only the text of its cause. The argument is not stored.
 func (r *Run[Tx]) Call[A, R any](name string, work func(context.Context, Tx, A) (R, error), argument A,
 	options ...TransactionOption) (R, error) {
 	return r.decodeOutcome[R](r.call(name, nil, func() fields {

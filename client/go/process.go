@@ -23,6 +23,9 @@ type Signal[V any] string
 
 // Process starts, signals, cancels and observes the processes of one declaration, whose input has the type I and
 // whose result has the type R. Goroutines may share it.
+//
+// With the context of Service.Transaction, of a consumer or of a call, Start, Signal and Cancel write an outbox row.
+// They are refused within a step. With any other context, they send their request at once.
 type Process[Tx, I, R any] struct {
 	service  *Service[Tx]
 	declared *process[Tx]
@@ -62,6 +65,10 @@ func Version(version int) ProcessOption { return func(o *processOptions) { o.ver
 //
 // The function runs again from its beginning whenever it can go on, and Run then repeats the outcomes of the earlier
 // operations. It must therefore depend only on its input and those outcomes, and have effects only within calls.
+//
+// Inputs, signals and results are copied through JSON like the values of steps, and have at most 64 KiB. A result that
+// breaks these rules stops the process. An instance makes as many calls at once as the application's pool has
+// connections, or ten if that pool has no limit.
 //
 // Declare all processes, with their signals, before the service listens. Process panics if the name is invalid or taken.
 func (s *Service[Tx]) Process[I, R any](name string, function func(*Run[Tx], I) (R, error), options ...ProcessOption) *Process[Tx, I, R] {

@@ -8,6 +8,8 @@ set_tests_properties(docs_citations_sees PROPERTIES PASS_REGULAR_EXPRESSION "fil
 
 add_test(NAME docs_events COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/events.py ${CMAKE_SOURCE_DIR})
 
+add_test(NAME docs_examples COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/examples.py ${CMAKE_SOURCE_DIR})
+
 add_test(NAME docs_search COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/search.py ${CMAKE_SOURCE_DIR})
 
 add_test(NAME docs_reference COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/reference.py ${CMAKE_SOURCE_DIR}
@@ -20,7 +22,7 @@ add_test(NAME docs_commands_tutorial COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_D
     ${CMAKE_BINARY_DIR} "docs/modes/http.md#your-first-transactions")
 add_test(NAME docs_commands_zh COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/commands.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR} docs/zh/quickstart.md)
-set_tests_properties(docs_citations docs_citations_sees docs_events docs_search PROPERTIES LABELS docs)
+set_tests_properties(docs_citations docs_citations_sees docs_events docs_examples docs_search PROPERTIES LABELS docs)
 set_tests_properties(docs_commands docs_commands_tutorial docs_commands_zh PROPERTIES LABELS docs TIMEOUT 300)
 
 add_test(NAME docs_webhook COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/webhook.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/tutorial/processes.md as written, with PostgreSQL on its usual port in a private network.
+"""Follows the tutorial in docs/build/processes.md as written, with PostgreSQL on its usual port in a private network.
 
     order_process.py SOURCES BUILD"""
 import sys
@@ -15,7 +15,7 @@ def main(sources, build):
     postgresql.port = 5432
     with postgresql:
         postgresql.execute("create role shop login; create database shop owner shop")
-        return commands.main([sources, build, "docs/tutorial/processes.md"])
+        return commands.main([sources, build, "docs/build/processes.md#tutorial-an-order-across-two-services"])
 
 
 if __name__ == "__main__":

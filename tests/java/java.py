@@ -188,13 +188,13 @@ def run_junit(path, classes, folder, environment):
 def run_fixture(build, cache, folder, classes):
     """The fixture starts its own node.  The example's process and the recipes are those that the manual shows."""
     process = (EXAMPLE / "src/main/java/shop/Fulfilment.java").read_text(encoding="utf-8").split("\n\n", 2)[2]
-    assert process in (SOURCES / "docs/reference/processes-java.md").read_text(encoding="utf-8")
+    assert process in (SOURCES / "docs/build/processes.md").read_text(encoding="utf-8")
     recipes = (HERE / "fixture/src/assent/fixture/Recipes.java").read_text(encoding="utf-8")
     for name in "make-a-request-safe-to-retry", "find-out-why-an-order-failed":
         [recipe] = re.findall(r"```java\n(.*?)```", read_page(SOURCES / f"docs/build/failures.md#{name}"), re.DOTALL)
         assert textwrap.indent(recipe, "    ") in recipes, name
     checkout = (HERE / "fixture/src/assent/fixture/CheckoutTest.java").read_text(encoding="utf-8").split("*/\n", 1)[1]
-    assert checkout in (SOURCES / "docs/how-to/test-your-service.md").read_text(encoding="utf-8")
+    assert checkout in (SOURCES / "docs/build/testing.md").read_text(encoding="utf-8")
     compiled, others = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT), HERE / "fixture").split(":", 1)
     isolate_network()
     with Servers(build, folder) as servers:

@@ -56,7 +56,7 @@ def main(version):
     require("npm")
     with tempfile.TemporaryDirectory(prefix="assent-npm-") as folder:
         dist = pack_server(Path(folder), version)
-        for page in "operate/install.md", "how-to/test-your-service.md":
+        for page in "operate/install.md", "build/testing.md":
             check_page(page, Path(folder), dist)
 
 

@@ -80,7 +80,7 @@ def read_example(page, start):
 
 
 def test_the_tutorials_process_has_at_most_40_lines():
-    assert len(read_example("tutorial/processes.md", "cat > orders.py <<'EOF'").splitlines()) <= 40
+    assert len(read_example("build/processes.md", "cat > orders.py <<'EOF'").splitlines()) <= 40
 
 
 @for_servers("postgresql", "mariadb")
@@ -96,7 +96,7 @@ def test_the_order_of_the_manual(shop, assent_cluster):
     names |= {"assent": assent, "steps": shop.steps, "outbox": shop.outbox, "datetime": datetime, "timedelta": timedelta,
               "refund": lambda session, value: shop.events.append(f"refund {value}"),
               "order_from_supplier": shop.step("supplier", assent.Refused("none")), "order_from_partner": shop.step("partner")}
-    exec(read_example("reference/processes-python.md", "```python"), names)
+    exec(read_example("build/processes.md", "reminds the customer:\n\n```python"), names)
     fulfil = names["fulfil"]
     with shop.sessions() as session:
         assert fulfil.using(session).start("lost", 1, 1, datetime.now(UTC)) is None

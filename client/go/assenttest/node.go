@@ -41,7 +41,8 @@ type Message struct {
 //
 // The node is the one at ASSENT_TEST_ENDPOINTS. Without that variable, the first test of a package starts the program
 // ASSENTD, or else assentd from the PATH, which ends with the tests. Tests share that node, so they cannot be parallel.
-// The tests of several packages take turns if they share a database or a node.
+// The tests of several packages take turns if they share a database or a node, from Start on. A test may run in
+// synctest.Test, where its own clock stands still.
 func Start[Tx any](t testing.TB, service *assent.Service[Tx], dataSource string) *Node {
 	t.Helper()
 	endpoints, err := findEndpoints()

@@ -1,6 +1,10 @@
 """Helpers for an application's tests, and the pytest plugin (docs/how-to/test-your-service.md).
 
 Once it is imported, a service needs none of its settings, and a request that finds no node fails at once.
+Tests neither have the service URL probed nor prune guard rows.
+
+For a participant that a node calls over HTTP, the pytest fixture `assent_node` runs an ordinary node for the session,
+and has its `url` and signing `key`.  `assent_client` is a client of that node in a new namespace.
 """
 
 import contextlib

@@ -77,6 +77,12 @@ export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "DISCARDED" | "FLAGG
 /**
  * Given a `tx`, `start()`, `signal()` and `cancel()` write an outbox row and return undefined. They then take effect if
  * and only if that transaction commits. Within a transaction they demand that option, and `null` there acts at once.
+ * A step may not give them its `tx`. In a transaction that you have begun yourself on MariaDB or MySQL, also use
+ * `withOutbox()`.
+ *
+ * The input, results and signals must be plain JSON of at most 64 KiB, and `undefined` becomes `null`. An instance makes
+ * as many calls at once as its first pool has connections. The adapters for Kysely and Prisma take that number as a
+ * fourth argument, and otherwise assume 10.
  */
 export interface Process<Tx, Input, Result, Signals> {
   /**
@@ -84,7 +90,10 @@ export interface Process<Tx, Input, Result, Signals> {
    * process has another input, or has been undone.
    */
   start(id: string, input: Input, options?: StartOptions<Tx>): Promise<boolean | undefined>;
-  /** Signals with the same name and `signalId` count once. */
+  /**
+   * Signals with the same name and `signalId` count once. A direct request returns what has become of the signal:
+   * `STORED`, `REPEATED`, `UNDONE`, `DISCARDED` or `FLAGGED`.
+   */
   signal<Name extends keyof Signals & string>(
     id: string,
     name: Name,
@@ -93,7 +102,11 @@ export interface Process<Tx, Input, Result, Signals> {
   ): Promise<SignalFate | undefined>;
   /** Undoes the process. A direct request fails with `TXN_DECIDED` if the function has returned. */
   cancel(id: string, options?: { tx?: Tx | null; reason?: string }): Promise<void>;
-  /** Returns the progress and the result, and waits up to `waitMs` for the end. An unknown id has `TXN_NOT_FOUND`. */
+  /**
+   * Returns the progress and the result, and waits up to `waitMs` for the end. Like `signal()` and `cancel()`, it waits
+   * for a committed start, so it throws `TXN_NOT_FOUND` only for an id that was never started, or whose retention has
+   * ended.
+   */
   readStatus(id: string, waitMs?: number): Promise<ProcessState<Result>>;
   /** Lists the processes of this name that the cluster still has, the oldest first. */
   list(filter?: ProcessFilter<keyof Signals & string>): AsyncIterable<ListedProcess>;

@@ -51,7 +51,7 @@ export interface WaitOptions {
 }
 
 export interface TestNode {
-  /** Where the fixture serves the callbacks and receivers of the first service. */
+  /** Where the fixture serves the callbacks and receivers of the first service. Another has `client.settings.url`. */
   readonly url: string;
   /** Waits until all that is due has happened, by default for ten seconds. A wait for a date or a signal is not due. */
   awaitIdle(timeoutMs?: number, options?: WaitOptions): Promise<void>;
@@ -173,6 +173,9 @@ async function openFixture(
 /**
  * Gives the tests of a file a development node, which it resets before each of them. Await it at the top of the file.
  * The services use that node in place of their own settings, and need not listen.
+ *
+ * The tests of a file must not run concurrently, and files that share a database or a given node take turns. A test may
+ * move `Date` and fake its timers.
  */
 export async function useAssent(
   hooks: Hooks,

@@ -1,14 +1,17 @@
 package shop
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"assent"
 	"assent/assenttest"
 )
 
@@ -102,5 +105,17 @@ func TestAnOrderStartsItsProcess(t *testing.T) {
 	checkEvents(t, recorder.Messages(), "placed")
 	if commands := recorder.Commands(); len(commands) != 1 || commands[0].Verb != "start" || commands[0].ID != "order-1" {
 		t.Error(commands)
+	}
+}
+
+func TestTheCompensationRestoresTheStock(t *testing.T) {
+	shop, countItems := openShop(t)
+
+	items, err := assent.CheckSteps(t.Context(), shop.service, func(ctx context.Context, _ pgx.Tx) error {
+		_, err := shop.reserve(ctx, "partner")
+		return err
+	}, countItems)
+	if items != 0 || err != nil {
+		t.Error(items, err)
 	}
 }

@@ -33,7 +33,10 @@ def require_await[F: Callable[..., Coroutine[Any, Any, Any]]](method: F) -> F:
 
 
 class AsyncRun(BaseRun):
-    """`Run` for asyncio.  Await each operation before the next, and in the function's own task."""
+    """`Run` for asyncio.  Await each operation before the next, and in the function's own task.
+
+    An operation that is not awaited stops the process until its code is corrected.
+    """
 
     @overload
     async def call[*A, T](
@@ -141,6 +144,9 @@ class Run(BaseRun):
 
         If `function` is a step, without a further decorator, all attempts have the same `get_step_id()` and the
         arguments of the first, and nothing is compensated between them.
+
+        Any other function is a caller, so it must not commit, and on SQLite it calls its steps before it uses the
+        database.  Its hooks run after its commit, and are lost in a crash.  An exception that is no refusal is logged.
         """
         return run(self._call(function, args, name, timeout, retry))
 

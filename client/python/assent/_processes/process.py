@@ -284,6 +284,10 @@ class Process[**P, T](BaseProcess[T]):
 
     In a block with `decided_by`, a call of a process or Django's `atomic()`, and after `using()`, the methods that
     change a process commit with that transaction, need no cluster, and return None.
+
+    Those methods are refused in a step.  Without `using()`, they are also refused in any other block of assent, and
+    while a transaction of SQLAlchemy has uncommitted writes.  In `assent.outside()` they send a request, which no
+    rollback takes back.
     """
 
     def start(self, xid: str, /, *args: P.args, **options: P.kwargs) -> bool | None:
@@ -299,7 +303,10 @@ class Process[**P, T](BaseProcess[T]):
         run(self._cancel(xid, reason))
 
     def status(self, xid: str, *, wait: float = 0) -> ProcessState[T]:
-        """Get its progress, after waiting up to `wait` seconds for its end."""
+        """Get its progress, after waiting up to `wait` seconds for its end.
+
+        While the cluster is down, it fails as quickly as a step.
+        """
         return run(self._fetch_state(xid, wait))
 
     def check(self) -> builtins.list[StoppingProcess]:
@@ -374,6 +381,22 @@ def process(
     undo     undoes the work that has committed with the start.  It takes a session, and any of the arguments by name
     version  is recorded at each start, so that changed code can tell the older processes by `run.version`.  An
              instance leaves the processes of a higher version to others
+
+    The database of `steps` must give sessions of SQLAlchemy.  On SQLite, which has no outbox, pass the client as
+    `sender`.  `name` is by default that of the function.
+
+    Only `Refused`, `CallFailed` and `SignalTimeout` undo the process when they leave its function, also as the explicit
+    cause of another exception.  Any other exception stops it until its code is corrected.  An undo follows the rules of
+    a compensation.  It is also a caller, so it can call steps and listed services.  Runs and undos get the tenant, the
+    `decimal` context, and Django's time zone and language of the start.
+
+    Arguments, results and values have the types of a step's arguments, and are restored by their annotations.  A value
+    that would not come back equal is refused.  A result without an annotation must be plain JSON.  A set is refused,
+    because its order differs between interpreters.  While processes run, keep the order of a named tuple and the
+    numbers of an enum, and declare a parameter or field that you delete with `assent.removed()`.
+
+    An instance makes as many calls at a time as its database's pool has connections, and the other runs wait in the
+    cluster.  Without a limited pool, it makes ten for each declared process.
     """
     if not isinstance(steps, Steps):
         raise TypeError(f"the first argument of process() must be an assent.Steps, not {type(steps).__name__}")

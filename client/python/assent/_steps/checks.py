@@ -159,5 +159,10 @@ def check_steps(action: Callable[[], object], observe: Callable[[], object]) -> 
     """Raise AssertionError unless every rollback of the steps that `action` calls restores the value of `observe()`.
 
     `action` runs several times, and commits the last time.  Returns the value of `observe()` after that.
+
+    `action` calls this service's steps, directly or in a `transaction()` that joins no database.  The state must be
+    restored after a compensation, a repeated one, an early cancel and a failed commit.  In the last run, the confirms
+    run twice, and an enclosing recording gets the messages.  As with a cluster, a callback has only the context
+    variables that the service lists.
     """
     return run(check_steps_async(action, observe))

@@ -46,7 +46,17 @@ def parse_message(found: Mapping[str, Any]) -> SentMessage:
 
 
 class Cluster:
-    """While a test has it, every client in the process uses its node, and the node calls every service there."""
+    """While a test has it, every client in the process uses its node, and the node calls every service there.
+
+    The database of an outbox is registered at its first send.  Parallel workers that have an outbox on the same
+    database take turns at their tests, whereas workers with databases of their own do not wait.
+
+    The event loop of an `async` test runs the callbacks.  A synchronous test of an asynchronous application enters its
+    `TestClient` in a `with` statement, so that one loop lasts for the test.
+
+    A test may freeze or move its own clock with time-machine or freezegun.  With asyncio, freezegun needs
+    `real_asyncio=True`.
+    """
 
     client: Client
     """A client of the node."""

@@ -10,13 +10,16 @@ def place_order(request: HttpRequest, order: int, count: int) -> HttpResponse:
         Order.objects.create(id=order)
         reserve(count)
         outbox.send("default", "kafka://events/orders", {"order": order}, key=order)
-        fulfil.start(f"order-{order}", order, count)
+        fulfil.using(take_steps=True).start(f"order-{order}", order)
     return HttpResponse()
 
 
-def receive_payment(request: HttpRequest, order: int) -> HttpResponse:
-    fulfil.signal(f"order-{order}", paid)
+def receive_payment(request: HttpRequest, order: int, payment: str) -> HttpResponse:
+    fulfil.signal(f"order-{order}", paid, payment, id=payment)
     return HttpResponse()
 
 
-urlpatterns = [path("orders/<int:order>/<int:count>", place_order), path("payments/<int:order>", receive_payment)]
+urlpatterns = [
+    path("orders/<int:order>/<int:count>", place_order),
+    path("payments/<int:order>/<payment>", receive_payment),
+]

@@ -22,7 +22,19 @@ import org.springframework.util.Assert;
  * corrected.
  *
  * <p>Within a transaction, {@link #start}, {@link #signal} and {@link #cancel} write a row of the outbox, and so take effect if
- * and only if that transaction commits. Otherwise they send a request to the cluster.
+ * and only if that transaction commits. That needs the property {@code assent.outbox-resource}. Otherwise they send a request to
+ * the cluster, and throw {@link assent.client.AssentException} if it is refused. A step cannot call them, because its
+ * compensation could not undo that.
+ *
+ * <p>The calls use the primary data source and its JDBC or JPA transaction manager. An instance runs as many processes at once as
+ * its HikariCP pool has connections, or ten with another pool. The others wait in the cluster.
+ *
+ * <p>An undo runs in a transaction of its own, which commits once, and may call steps and listed services. It is repeated until
+ * it succeeds, and {@link CurrentStep#id} is an idempotency key for another system. The function and the undos get the tenant,
+ * the locale and the time zone of the start.
+ *
+ * <p>The input, the results and the values of signals are stored as JSON like the arguments of a step, with at most 64 KiB each.
+ * A value that JSON would change is refused.
  *
  * @param <I> the type of the input, such as a record
  * @param <R> that of the result, or {@code Void}

@@ -48,8 +48,8 @@ public final class ProcessRun {
 
     /**
      * Runs the work in a new transaction, whose steps are compensated if the process rolls back. The call fails at once if
-     * the work throws {@link assent.client.Guard.Refusal}, or if a step of any service does. After any other exception its steps
-     * are compensated, and it is repeated.
+     * the work throws {@link assent.client.Guard.Refusal}, also as a cause, or if a step of any service does. After any other
+     * exception its steps are compensated, and it is repeated.
      *
      * @param name identifies the call in the journal
      * @throws CallFailedException after a refusal, or at the limit of {@link #withRetryLimit}

@@ -20,7 +20,14 @@ import org.springframework.transaction.support.TransactionTemplate;
  * <p>Each method runs the work in a new transaction. All but {@link #check} return the names of the steps that it has called.
  * Every callback is delivered twice, from its stored JSON and on another thread. One that fails causes an
  * {@link AssertionError}. If the work throws, its steps are compensated and the exception is passed on. The outbox only records
- * what the work sends.
+ * what the work sends. A transaction that the work opens with {@code REQUIRES_NEW} decides its own steps and messages.
+ *
+ * <p>The work's requests carry no transaction, so {@link #commit} can run a caller against a mocked service. If a test calls it
+ * in another way, as over HTTP, import this class all the same, and let the mock add the header {@code Assent-Begun: false} to
+ * its responses. Without that header, a success looks like that of a service that has committed without joining. Outside these
+ * methods, a caller that also runs steps of its own service needs a cluster.
+ *
+ * <p>An application with this bean neither has its URL probed nor prunes its table.
  */
 public final class StepTester {
     private final StepRunner runner;
