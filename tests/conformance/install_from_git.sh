@@ -1,6 +1,6 @@
 #!/bin/bash
-# Installs the Go and TypeScript libraries with the commands of their reference pages. Git takes the pages' URL for a
-# local repository, which has the libraries' present files.
+# Installs the Go and TypeScript libraries with the commands of their pages in the manual. Git takes the pages' URL
+# for a local repository, which has the libraries' present files.
 set -euo pipefail
 sources=$(realpath "$(dirname "$0")/../..")
 folder=$(mktemp -d)
@@ -13,7 +13,7 @@ git config --global user.email test@git.example
 # run_block PAGE NUMBER
 run_block() {
     awk -v wanted="$2" '/^```/ { inside = $0 == "```sh" && ++count == wanted; next } inside' \
-        "$sources/docs/reference/$1" | bash -e
+        "$sources/docs/build/$1" | bash -e
 }
 
 git init -q -b main "$folder/assent"

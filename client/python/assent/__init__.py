@@ -1,4 +1,4 @@
-"""Client and participant library for assent.  The manual is docs/reference/python.md."""
+"""Client and participant library for assent.  The manual is docs/build/python.md."""
 
 import importlib as _importlib
 import sys as _sys

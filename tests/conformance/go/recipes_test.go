@@ -12,7 +12,7 @@ func TestTheRecipesOfTheManualCompile(t *testing.T) {
 	read := func(path string) string { return string(must(os.ReadFile(path))) }
 	source := squeeze(read("recipes.go") + read("../../projects/go/shop.go") + read("../../projects/go/shop_test.go"))
 	var pages string
-	for _, page := range []string{"reference/go", "build/processes", "build/testing", "build/steps", "build/outbox", "build/failures"} {
+	for _, page := range []string{"build/go", "build/processes", "build/testing", "build/steps", "build/outbox", "build/failures"} {
 		pages += read("../../../docs/" + page + ".md")
 	}
 	blocks := strings.Split(pages, "```go\n")[1:]

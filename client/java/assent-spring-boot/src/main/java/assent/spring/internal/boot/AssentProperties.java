@@ -28,7 +28,7 @@ import org.springframework.core.env.PropertySource;
 import org.springframework.core.env.SystemEnvironmentPropertySource;
 import org.springframework.util.Assert;
 
-/** The properties {@code assent.*}; docs/reference/java.md describes them. */
+/** The properties {@code assent.*}; docs/build/java.md describes them. */
 public record AssentProperties(
         @DefaultValue List<String> nodes,
         @DefaultValue("") String namespace,
