@@ -182,7 +182,7 @@ test-application: programs
 test-thread: build-thread
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
-figures: ## measure all figures of docs/reference/performance.md (two hours on an idle machine; PARTS=sustained; BENCH_SECONDS=20; DTM_SERVER=/path/to/dtm)
+figures: ## measure all figures of docs/operate/performance.md (two hours on an idle machine; PARTS=sustained; BENCH_SECONDS=20; DTM_SERVER=/path/to/dtm)
 	@deploy/setup.sh build guard test integration
 	@$(call preset,release)
 	@$(call progress,release) assentd assentctl assent-demo assent-bench failover-probe
@@ -363,6 +363,9 @@ fuzz: setup
 reference: programs
 	@tests/docs/reference.py --write . $(RELEASE)
 
+site: ## build the manual as a site in build/site/html, with search and the libraries' references
+	@python3 -B deploy/site/build.py build/site
+
 LIST_NEW_C := tests/lint/new_files.py | grep '\.[ch]$$' | grep -vE '^tests/released/[0-9a-f]{7}/'
 
 format-check:
@@ -384,7 +387,7 @@ package: ## build Debian packages in build/packages
 	$(call say,"building and packing in build/package")
 	@deploy/debian/build.sh build/package build/packages $(JOBS)
 
-dist: ## build the archive, the wheel, the npm packages, the jar and the image in build/dist (PARTS=archive: only some)
+dist: ## build the archive, the wheel, the npm packages, the jar, the image and the site in build/dist (PARTS=archive: only some)
 	@deploy/setup.sh build guard dist
 	$(call say,"building the programs in $(RELEASE)")
 	@$(call preset,release)

@@ -69,6 +69,17 @@
       <plugin><artifactId>maven-surefire-plugin</artifactId><version>3.7.0</version></plugin>
       <plugin><artifactId>maven-jar-plugin</artifactId><version>3.5.1</version></plugin>
       <plugin><artifactId>maven-install-plugin</artifactId><version>3.2.0</version></plugin>
+      <plugin>
+        <artifactId>maven-javadoc-plugin</artifactId>
+        <version>3.12.0</version>
+        <configuration>
+          <doctitle>assent for Java ${project.version}</doctitle>
+          <windowtitle>assent for Java</windowtitle>
+          <excludePackageNames>*.internal:*.internal.*</excludePackageNames>
+          <doclint>none</doclint>
+          <detectOfflineLinks>false</detectOfflineLinks>
+        </configuration>
+      </plugin>
     </plugins>
   </build>
 </project>

@@ -3,7 +3,7 @@
 
 usage: build.py BUILD OUT [PART...]
 
-PART is archive, wheel, npm, jar or image, and by default all of them.  The archive is always made, because the others
+PART is archive, wheel, npm, jar, image or site, and by default all of them.  The archive is always made, because most others
 contain it.  Earlier files in OUT are deleted.  The variable IMAGE names the image, by default assent."""
 import os
 import shutil
@@ -12,11 +12,19 @@ import sys
 import tempfile
 from pathlib import Path
 
-from archive import Archive, create_archive
+from archive import SOURCES, Archive, create_archive, pack_folder, run
 from image import create_image
 from packages import create_jar, create_npm_packages, create_wheel
 
-PARTS = "archive", "wheel", "npm", "jar", "image"
+PARTS = "archive", "wheel", "npm", "jar", "image", "site"
+TOOLS = {"archive": ["patchelf", "pigz"], "npm": ["npm"], "jar": ["mvn"], "site": ["mvn", "go", "npm"]}
+
+
+def create_site(archive: Archive, out: Path) -> None:
+    """Its tools stay in the folder `site` beside the build, where `make site` has them too."""
+    work, name = archive.build.parent / "site", f"assent-{archive.version}-site"
+    run(sys.executable, "-B", SOURCES / "deploy/site/build.py", work)
+    pack_folder(work, out / f"{name}.tar.gz", "--use-compress-program=pigz -n", f"--transform=s/^html/{name}/", "html")
 
 
 def create_part(part: str, archive: Archive, work: Path, out: Path) -> None:
@@ -29,12 +37,14 @@ def create_part(part: str, archive: Archive, work: Path, out: Path) -> None:
             create_jar(archive, work, out)
         case "image":
             create_image(archive, work, out, os.environ.get("IMAGE", "assent"))
+        case "site":
+            create_site(archive, out)
 
 
 def main(build: Path, out: Path, parts: list[str]) -> None:
-    for part, tool in ("archive", "patchelf"), ("archive", "pigz"), ("npm", "npm"), ("jar", "mvn"):
-        if part in ("archive", *parts) and not shutil.which(tool):
-            sys.exit(f"dist: the part {part} needs {tool}; see \"Build the files\" in docs/how-to/install.md")
+    for part in "archive", *parts:
+        if tool := next((tool for tool in TOOLS.get(part, []) if not shutil.which(tool)), None):
+            sys.exit(f"dist: the part {part} needs {tool}; see \"Build the files\" in docs/operate/install.md")
     out.mkdir(parents=True, exist_ok=True)
     for old in out.glob("assent*"):
         old.unlink()

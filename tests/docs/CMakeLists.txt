@@ -12,6 +12,10 @@ add_test(NAME docs_examples COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/examp
 
 add_test(NAME docs_search COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/search.py ${CMAKE_SOURCE_DIR})
 
+# The pages of the site, without the libraries' references.  It installs Zensical, so `make test` leaves it out.
+add_test(NAME docs_site COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/site_pages.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
+set_tests_properties(docs_site PROPERTIES LABELS "docs;integration" TIMEOUT 600)
+
 add_test(NAME docs_reference COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/reference.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR})
 set_tests_properties(docs_reference PROPERTIES LABELS docs TIMEOUT 300)

@@ -215,11 +215,19 @@ def check_commands(work):
             run(programs / "assentctl", "--endpoints", node.address, "ready")
 
 
+def check_site(work):
+    run("tar", "--extract", "--file", find_file("assent-*-site.tar.gz"), "--strip-components=1", "--directory", work)
+    for page, name in {"index.html": "assent", "api/java/allclasses-index.html": "SagaStep", "api/python/assent.html": "Outbox",
+                       "api/go/index.html": "Service.Transaction", "api/typescript/modules/index.html": "Service",
+                       "assets/iframe-worker.js": "IFrameWorker"}.items():
+        assert name in (work / page).read_text(encoding="utf-8"), page
+
+
 def main(*names):
     if os.geteuid() != 0:
         sys.exit("dist.py: mounts need root")
     isolate_network()
-    for check in check_archive, check_authorities, check_image, check_commands:
+    for check in check_archive, check_authorities, check_image, check_commands, check_site:
         if not names or check.__name__.removeprefix("check_") in names:
             with tempfile.TemporaryDirectory(prefix="assent-dist-") as work:
                 check(Path(work))

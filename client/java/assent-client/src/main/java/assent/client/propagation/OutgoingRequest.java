@@ -88,7 +88,7 @@ abstract sealed class OutgoingRequest permits HttpPropagation.Call {
         return header;
     }
 
-    /** All headers of the request: {@link #header}, and those that describe the cluster and the transaction. */
+    /** All headers of the request: {@link #header()}, and those that describe the cluster and the transaction. */
     public Map<String, String> headers() {
         Map<String, String> headers = new HashMap<>(Map.of(TRANSACTION_HEADER, header));
         headers.compute(CLUSTER_HEADER, (name, none) -> cluster);
@@ -134,7 +134,7 @@ abstract sealed class OutgoingRequest permits HttpPropagation.Call {
         };
     }
 
-    /** The application may take that for a failure of the request, although it {@link #hasWork}. */
+    /** The application may take that for a failure of the request, although it {@link #hasWork()}. */
     public void noteFailedBody() {
         transaction.children().noteFailedBody(request);
     }
