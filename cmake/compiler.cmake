@@ -2,7 +2,7 @@
 if(NOT (CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 16) AND
    NOT (CMAKE_C_COMPILER_ID STREQUAL "Clang" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 22))
     message(FATAL_ERROR "assent needs GCC 16, or clang 22 for the fuzzers, but ${CMAKE_C_COMPILER} is "
-        "${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}. See \"Toolchain\" in docs/how-to/install.md. "
+        "${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}. See \"Toolchain\" in docs/operate/install.md. "
         "Then delete ${CMAKE_BINARY_DIR}, because it remembers the compiler.")
 endif()
 set(CMAKE_C_STANDARD 23)

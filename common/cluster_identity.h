@@ -1,4 +1,4 @@
-/* How nodes and clients name a cluster; docs/reference/cluster-identity.md has the rules. */
+/* How nodes and clients name a cluster; docs/build/shipping.md#cluster-identity has the rules. */
 #ifndef COMMON_CLUSTER_IDENTITY_H
 #define COMMON_CLUSTER_IDENTITY_H
 

@@ -1,7 +1,7 @@
 /* The statements of the guard's table, as string literals.
  *
  * The arguments are literals too: a table's name, placeholders of a driver, or conversions of printf().
- * docs/reference/guard-sql.md publishes these statements, and the test `test_guard_page` keeps it equal. */
+ * spec/guard-sql.md publishes these statements, and the test `test_guard_page` keeps it equal. */
 #ifndef COMMON_GUARD_SQL_H
 #define COMMON_GUARD_SQL_H
 

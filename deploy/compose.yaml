@@ -34,7 +34,7 @@ services:
     volumes: ["node-3:/var/lib/assent"]
     ports: ["127.0.0.1:8082:8080", "127.0.0.1:7082:7080"]
 
-  # run --rm demo NAME: another one of docs/tutorial/demo.md.  The nodes call it back at its address.
+  # run --rm demo NAME: another one of docs/modes/http.md#demonstrations.  The nodes call it back at its address.
   demo:
     image: *image
     pull_policy: never

@@ -60,7 +60,7 @@ check_toolchain() {
         ;;
     esac
     [ -z "$lacking" ] || die "assent needs $lacking. Nothing was installed." \
-        "'deploy/toolchain.sh DIRECTORY' installs the toolchain; see \"Toolchain\" in docs/how-to/install.md."
+        "'deploy/toolchain.sh DIRECTORY' installs the toolchain; see \"Toolchain\" in docs/operate/install.md."
 }
 
 find_installed_version() {

@@ -29,7 +29,7 @@ END
 }
 
 [ $# = 1 ] || die 'usage: toolchain.sh DIRECTORY'
-command -v micromamba >/dev/null || die 'micromamba is not installed: see "Toolchain" in docs/how-to/install.md'
+command -v micromamba >/dev/null || die 'micromamba is not installed: see "Toolchain" in docs/operate/install.md'
 machine=$(uname -m)
 case $machine in
 x86_64) platform=linux-64 ;;

@@ -1,4 +1,4 @@
-/* Keeps a run of assentctl with one cluster (docs/reference/cluster-identity.md). */
+/* Keeps a run of assentctl with one cluster (docs/build/shipping.md#cluster-identity). */
 #ifndef CTL_CLUSTER_H
 #define CTL_CLUSTER_H
 

@@ -1,4 +1,4 @@
-/* The stream of events, from whichever node is there (server-sent events, docs/reference/http-api.md).
+/* The stream of events, from whichever node is there (server-sent events, docs/modes/http.md).
  *
  * The happy path: connect to a node, hand out each event when it is complete, remember its id.  The
  * failures: the connection breaks or is silent for too long, the node stops or is too busy: the next

@@ -1,4 +1,4 @@
-/* The stream of events, from whichever node is there (server-sent events, docs/reference/http-api.md). */
+/* The stream of events, from whichever node is there (server-sent events, docs/modes/http.md). */
 #ifndef CTL_FOLLOW_H
 #define CTL_FOLLOW_H
 

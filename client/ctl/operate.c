@@ -15,7 +15,7 @@
 #include "client/ctl/local/process.h"
 
 #define BASE "/api/v1"
-/* In front of the image; the checksum is of what follows (docs/reference/http-api.md). */
+/* In front of the image; the checksum is of what follows (docs/modes/http.md#requests-and-responses). */
 #define COVER_BYTES 64
 /* A node may fetch a large snapshot before it can be promoted. */
 #define REPLACE_MS_LEAST (10 * 60 * 1000)

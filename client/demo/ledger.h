@@ -9,7 +9,7 @@
  *   anti-hanging  A try (or action) that comes after that row is refused.
  *   fencing       A call whose token is older than the branch's newest is refused.
  *
- * Transactions may have the same xid (docs/reference/branch-identity.md): ledger_find_xid() gives each
+ * Transactions may have the same xid (spec/branch-identity.md): ledger_find_xid() gives each
  * its own rows.
  *
  * An account counts whatever its owner likes: cents, or pieces on a shelf. */

@@ -1,7 +1,7 @@
 /* Moves money from a PostgreSQL to a MariaDB database, in both or in neither.
  *
  * An operator has registered the two databases with the cluster as bank-a and bank-b
- * (docs/reference/xa.md).  With installed libraries:
+ * (docs/modes/xa.md#xa-in-c).  With installed libraries:
  *
  *     libraries="assent-xa-pq assent-xa-mariadb libpq libmariadb"
  *     cc -o databases databases.c $(pkg-config --cflags --libs $libraries)

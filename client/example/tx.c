@@ -1,7 +1,7 @@
 /* Moves money between two databases with the calls of X/Open TX.
  *
  * ASSENT_TX_FILE names a configuration with the resources bank-a (postgresql) and bank-b
- * (mariadb): docs/reference/tx.md.  With installed libraries:
+ * (mariadb): docs/modes/xa.md#xopen-tx.  With installed libraries:
  *
  *     libraries="assent-tx assent-xa-pq assent-xa-mariadb libpq libmariadb"
  *     cc -o tx tx.c $(pkg-config --cflags --libs $libraries)

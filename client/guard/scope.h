@@ -1,4 +1,4 @@
-/* Guard rows of transactions that have the same xid.  docs/reference/branch-identity.md has their format.
+/* Guard rows of transactions that have the same xid.  spec/branch-identity.md has their format.
  *
  * The plain row has the key (xid, branch).  A call that knows its transaction's scope also has a scoped
  * row, whose key no other transaction has.  The first transaction of an xid keeps its state in the plain

@@ -1,5 +1,5 @@
 /* What tells a transaction from all others with the same xid: those of other namespaces, of other
- * clusters, and earlier ones that retention has removed.  docs/reference/branch-identity.md specifies
+ * clusters, and earlier ones that retention has removed.  spec/branch-identity.md specifies
  * the formats.
  *
  * Inline, because the participants' guard uses it and links nothing but libc. */

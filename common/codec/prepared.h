@@ -1,5 +1,5 @@
 /* What a prepared branch is called in its database, so that whoever finds it there knows the
- * cluster, the transaction and the branch.  Pure; no memory.  docs/reference/branch-identity.md
+ * cluster, the transaction and the branch.  Pure; no memory.  spec/branch-identity.md
  * specifies the format.
  *
  *                 gtrid                                              bqual

@@ -1,5 +1,5 @@
 # One node of an assent cluster.  assentd does not start before `id`, `cluster` and the files named
-# below are there.  /usr/share/doc/assentd/docs/how-to/install.md has the steps, `man assentd` all options.
+# below are there.  /usr/share/doc/assentd/docs/operate/install.md has the steps, `man assentd` all options.
 # After a change: systemctl restart assentd, one node after the other.
 
 # 1. This node's id.  Never run two nodes with the same id.

@@ -1,4 +1,4 @@
-# Three nodes of assent.  docs/how-to/kubernetes.md says how to use this file.
+# Three nodes of assent.  docs/operate/kubernetes.md says how to use this file.
 # It is what the chart makes by default: change deploy/helm/, then run tests/deploy/chart.sh . write
 ---
 apiVersion: policy/v1
@@ -119,13 +119,13 @@ spec:
         - name: assentd
           image: assent:0.8.0
           imagePullPolicy: IfNotPresent
-          # A ConfigMap may add options for one pod, such as --join: docs/how-to/kubernetes.md.
+          # A ConfigMap may add options for one pod, such as --join: docs/operate/kubernetes.md.
           command:
             - sh
             - -c
             - |
               trap exit TERM
-              while [ -e /etc/assent-replaced/hold ]; do sleep 1; done # docs/how-to/restore-kubernetes.md
+              while [ -e /etc/assent-replaced/hold ]; do sleep 1; done # docs/operate/kubernetes.md#back-up-and-restore
               flags=$(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
               case ",$ASSENT_CLUSTER" in
               *",$ASSENT_ID="*) ;;

@@ -121,10 +121,10 @@ struct assent_options {
     /* The token by which the nodes know this client.  Only with TLS. */
     const char *token;
     bool tls;
-    /* Whose transactions, freezes, topics and business types the calls mean (docs/reference/namespaces.md,
+    /* Whose transactions, freezes, topics and business types the calls mean (docs/operate/namespaces.md,
      * "Namespaces"): 1 to 47 bytes.  NULL or "" means the default namespace. */
     const char *ns;
-    /* The only cluster to use, as `assentctl status` shows it (docs/reference/cluster-identity.md).
+    /* The only cluster to use, as `assentctl status` shows it (docs/build/shipping.md#cluster-identity).
      * NULL or "", the default: the library learns it from the endpoints. */
     const char *cluster_identity;
     /* Called on the loop's thread when an endpoint belongs to another cluster, or the cluster was restored or
@@ -301,7 +301,7 @@ int assent_tso_get(struct assent_client *client, uint32_t count, uint64_t *first
  * same numbers. */
 int assent_sequence_next(struct assent_client *client, const char *name, uint32_t count, uint64_t *first);
 
-/* ---- the clock service (docs/reference/clocks.md) ---- */
+/* ---- the clock service (docs/modes/clocks.md) ---- */
 
 /* Advance a Lamport clock by `count` (1 to ASSENT_COUNT_MAX).  `*value` is its new value, which
  * is the last of the `count` stamps.  For all calls of Lamport clocks `clock` may be NULL and
@@ -407,7 +407,7 @@ int assent_clock_event_sync(struct assent_client *client, const struct assent_ev
 int assent_clock_event_compare(struct assent_client *client, const char *event_id1, const char *event_id2,
                                enum assent_order *order);
 
-/* ---- transactions (docs/reference/transactions.md) ---- */
+/* ---- transactions (docs/modes/http.md#global-transactions) ---- */
 
 /* What every transaction may carry.  Fields that are NULL or 0 are left out. */
 struct assent_txn_options {
@@ -456,7 +456,7 @@ int assent_txn_status(struct assent_client *client, const char *xid, char *statu
 int assent_txn_wait(struct assent_client *client, const char *xid, uint32_t wait_ms, char *status,
                     size_t status_size);
 
-/* What is to become of a branch that is found prepared (docs/how-to/heuristic-outcomes.md). */
+/* What is to become of a branch that is found prepared (docs/operate/repairs.md#heuristic-outcomes). */
 enum assent_decision {
     ASSENT_DECISION_WAIT = 0, /* undecided: ask again later */
     ASSENT_DECISION_COMMIT = 1,
@@ -474,7 +474,7 @@ int assent_txn_resolve(struct assent_client *client, const char *xid, const char
 int assent_txn_resolve_prepared(struct assent_client *client, const char *prepared_id,
                                 struct assent_resolution *out);
 
-/* ---- sagas and messages (docs/reference/sagas.md, docs/reference/messages.md) ---- */
+/* ---- sagas and messages (docs/modes/sagas.md, docs/modes/messages.md) ---- */
 
 /* A step.  The cluster calls `action_url` until it answers 2xx (success) or 409 (refused for
  * good), and `compensate_url` when a saga is rolled back.  Fields that are NULL or 0 are
@@ -569,7 +569,7 @@ int assent_acknowledge(struct assent_client *client, const char *xid, const char
 int assent_acknowledge_failure(struct assent_client *client, const char *xid, const char *branch,
                                uint64_t token, const char *error);
 
-/* ---- step results (docs/reference/sagas.md#step-results) ----
+/* ---- step results (docs/modes/sagas.md#step-results) ----
  *
  * Ask for them in a request of assent_saga_request(), or in the branches of a TCC:
  *
@@ -614,7 +614,7 @@ int assent_workflow_end(struct assent_client *client, const char *xid, bool comm
 /* ---- the business catalogue, and operators ---- */
 
 /* Begin a transaction as the catalogue describes the business type txn->business_type
- * (docs/reference/business.md).  `data_json` is the body of the calls of branches that have none of their
+ * (docs/modes/business-types.md).  `data_json` is the body of the calls of branches that have none of their
  * own.  If txn->mode ("TCC", "XA", "AT", "SAGA" or "MESSAGE") is not NULL, a type of another mode
  * is refused. */
 int assent_business_execute(struct assent_client *client, const struct assent_txn_options *txn,
@@ -626,7 +626,7 @@ int assent_business_execute(struct assent_client *client, const struct assent_tx
 int assent_txn_act(struct assent_client *client, const char *xid, const char *act, const char *by,
                    const char *reason, const char *branch);
 
-/* ---- freezes: named resources held by an ACTIVE transaction (docs/reference/locks.md) ---- */
+/* ---- freezes: named resources held by an ACTIVE transaction (docs/modes/locks.md) ---- */
 
 enum assent_freeze_mode {
     ASSENT_FREEZE_SHARED = 1,   /* any number of transactions may hold the resource */

@@ -10,7 +10,7 @@
  *              state of the branch and the largest fencing token seen.  So it also refuses
  *              stale calls and a confirm without a try, and it answers "did it commit?"
  *              for good.  It keeps transactions apart that have the same xid: in other
- *              namespaces or clusters, or at another time (docs/reference/branch-identity.md).
+ *              namespaces or clusters, or at another time (spec/branch-identity.md).
  *
  * New services should use assent_guard_*_run(), which manages the local transaction and notices
  * business code that ends it.  The other functions work in a transaction of yours, as shown below.
@@ -55,7 +55,7 @@
  *   ASSENT_IO               The database reports a fault that this version does not know, or
  *                           one of its files failed.
  *   ASSENT_CORRUPT          The work of this branch ended its transaction early, so part of it
- *                           may be committed (docs/how-to/guard.md); or stored data is damaged.
+ *                           may be committed (docs/modes/participants.md); or stored data is damaged.
  *   ASSENT_NO_SPACE, NOMEM, TIMEOUT, MALFORMED, EXISTS, UNSUPPORTED
  *                           These mean what their sentences in assent/error.h say.
  */
@@ -154,7 +154,7 @@ enum assent_guard_state {
     ASSENT_GUARD_CONFIRMED = 2,
     ASSENT_GUARD_CANCELLED = 3,
     ASSENT_GUARD_TOMBSTONE = 4, /* cancelled or barred before any try */
-    /* Only in a transaction's scoped row (docs/reference/branch-identity.md): */
+    /* Only in a transaction's scoped row (spec/branch-identity.md): */
     ASSENT_GUARD_SHARED = 5,  /* the state is in the plain row */
     ASSENT_GUARD_UNBOUND = 6, /* only a confirm without a try has come */
     /* In either row: the try was refused.  It is a tombstone, except for a try with a larger token. */
@@ -262,7 +262,7 @@ int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_ca
 /* Run any effect.  `lua` is the body of a function effect(key, arg), which runs if the verdict
  * is RUN.  It refuses by `return 'FAILURE'`, before its first write.  An error that it raises or
  * returns leaves the guard as it was.  What it wrote before an error or a refusal is undone only in the
- * cases that docs/how-to/guard.md lists.  KEYS and ARGV are the guard's.  `lua` must be a text of your
+ * cases that docs/modes/participants.md lists.  KEYS and ARGV are the guard's.  `lua` must be a text of your
  * program, never one that a caller sent. */
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,

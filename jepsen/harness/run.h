@@ -64,7 +64,7 @@ struct fault {
     bool loses_data; /* most promises do not hold under it, so "all" leaves it out */
 };
 #define FAULTS_MAX 24
-#define FAULT_EXIT 70 /* docs/reference/configuration.md: this replica cannot go on */
+#define FAULT_EXIT 70 /* docs/operate/nodes.md#configuration: this replica cannot go on */
 extern const struct fault *const faults[];
 extern const uint32_t faults_n;
 const struct fault *fault_find(const char *name); /* NULL: none */

@@ -10,7 +10,7 @@
  * in force. */
 void watch_deaths(struct run *r, bool may_die, const char *under);
 /* Ask every running node for its applied index and the digest of its state there.  Replicas
- * that applied the same entries must have the same state (C19 in docs/reference/guarantees.md), so at one
+ * that applied the same entries must have the same state (C19 in docs/build/guarantees.md), so at one
  * index all digests of the whole run are equal. */
 void watch_replicas(struct run *r);
 /* The judge's own disk has room: without it nodes fail for no fault of theirs.  False: less

@@ -68,7 +68,7 @@ int database_run(const struct database *d, void *c, json_t *rows, const char *fo
 }
 
 /* A statement with the name put in.  What the cluster names in MariaDB has the number of
- * docs/how-to/prepare-branches.md, and two parts. */
+ * docs/modes/xa.md#prepare-branches-in-the-application, and two parts. */
 static int run_for(const struct database *d, void *c, const char *statement, const char *name)
 {
     char sql[400];

@@ -3,7 +3,7 @@
  * Each runs in a private folder on a unix socket and ends with the judge.  It holds accounts,
  * and a marker for every transaction.  The marker is a row written with the effect (the
  * transaction committed), or in its place by a rollback that found nothing to roll back, so
- * that a late prepare fails (docs/reference/participant-protocol.md, XA).  Thread-safe. */
+ * that a late prepare fails (docs/modes/participants.md, XA).  Thread-safe. */
 #ifndef JEPSEN_DATABASE_H
 #define JEPSEN_DATABASE_H
 

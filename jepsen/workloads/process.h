@@ -1,6 +1,6 @@
 /* The workload "process": its service, and the events that its checker reads.
  *
- * The service follows docs/reference/process-protocol.md.  Its one function calls a transaction, waits
+ * The service follows spec/process-protocol.md.  Its one function calls a transaction, waits
  * briefly for a signal, and calls two more.  Each call has one TCC step, and the last is a call of one
  * step.  Depending on the process's id, the second call is refused, and the function gives up at its
  * end.  Runs crash or stop at a mistake, and calls fail, at random. */

@@ -1,7 +1,7 @@
 /* A participant with a guard row for every (xid, branch, operation), whose business is
  * a function.
  *
- * It follows docs/reference/participant-protocol.md, "What a participant must do": a repetition
+ * It follows docs/modes/participants.md, "What a participant must do": a repetition
  * changes nothing,
  * an undo without its action undoes nothing and keeps the action out, and an action after its
  * undo is refused.  By chance it fails, answers late, or does its work while the answer

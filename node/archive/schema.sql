@@ -1,4 +1,4 @@
--- The tables of the archive (docs/reference/archive-tables.md), version 1.
+-- The tables of the archive (docs/operate/archive.md#archive-tables), version 1.
 --
 -- The leader runs this file and functions.sql in one transaction whenever it starts to write.  The settings
 -- assent.schema, assent.owner and assent.written and the search path are set before.

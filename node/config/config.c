@@ -410,7 +410,7 @@ static bool load_file(struct config *config, struct seen *seen, char *err, size_
 }
 
 /* DTM's own names, below every other source: in DTM too the file wins.  Source:
- * docs/how-to/migrate-from-dtm.md. */
+ * docs/migrate/dtm.md. */
 static const struct {
     const char *dtm, *option;
 } dtm_names[] = {

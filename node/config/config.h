@@ -17,7 +17,7 @@
 #define CONFIG_LIST_MAX      64 /* values of a list that is not one of listeners */
 #define CONFIG_ERROR_BYTES   512
 
-/* What an address serves; docs/how-to/listeners.md says which paths each has. */
+/* What an address serves; docs/operate/tls.md#listeners says which paths each has. */
 enum config_serves {
     SERVES_PUBLIC = 1,   /* applications, and reading */
     SERVES_OPERATOR = 2, /* what operators do */
@@ -105,7 +105,7 @@ void config_close(struct config *config);
  * ones. */
 void config_differences(const struct config *a, const struct config *b, char *out, size_t size);
 
-/* The text of --help, and the table of docs/reference/configuration.md. */
+/* The text of --help, and the table of docs/reference/options.md. */
 void config_help(FILE *out);
 void config_manual(FILE *out);
 

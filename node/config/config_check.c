@@ -317,7 +317,7 @@ bool config_check(struct config *config, char *err, size_t err_size)
         put_missing(config, files, sizeof files);
         snprintf(err, err_size,
                  "a node needs TLS to protect credentials and payloads: give it %s "
-                 "(docs/how-to/authentication.md has the steps), or disable authentication with --insecure "
+                 "(docs/operate/access.md has the steps), or disable authentication with --insecure "
                  "and keep its ports on a private network",
                  files);
         return false;

@@ -275,7 +275,7 @@ const struct option_def config_options[] = {
     {OPTIONS_SEATA, "seata-nacos-login-file", TEXT(seata_nacos_login_file), NULL, 0, 0, "file",
      "Credentials for Nacos: one line 'USER PASSWORD'."},
     {OPTIONS_DTM, "dtm-environment", FLAG(dtm_environment), NULL, 0, 0, NULL,
-     "Read unset options from DTM's environment variables (see docs/how-to/migrate-from-dtm.md)."},
+     "Read unset options from DTM's environment variables (see docs/migrate/dtm.md)."},
     {OPTIONS_MONITORING, "log-format", TEXT(log_format), "json", 0, 0, "json|text",
      "Format of the log on standard error."},
     {OPTIONS_MONITORING, "log-level", TEXT(log_level), "info", 0, 0, "debug|info|warning|error",

@@ -1,5 +1,5 @@
 /* What a branch is called in its database: the prepared id and the keys of its guard rows
- * (docs/reference/branch-identity.md). */
+ * (spec/branch-identity.md). */
 #include <stdio.h>
 
 #include "assent/guard.h"

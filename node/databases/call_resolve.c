@@ -111,7 +111,7 @@ static bool row_committed(const struct conn_answer *a)
     return state == ASSENT_GUARD_TRIED || state == ASSENT_GUARD_CONFIRMED;
 }
 
-/* A negative state: the branch has committed a part of its work (docs/reference/branch-identity.md).  True: the
+/* A negative state: the branch has committed a part of its work (spec/branch-identity.md).  True: the
  * request has ended. */
 static bool end_if_unfinished(struct databases_request *r, const struct conn_answer *a)
 {

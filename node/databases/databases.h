@@ -127,7 +127,7 @@ bool databases_has(struct assent_bytes kind);
 
 /* Call a branch: `work->url` is xa:// or at://.  What is needed of `work` is copied.
  *
- *         xa://                                            at:// (docs/how-to/register-databases.md)
+ *         xa://                                            at:// (docs/operate/databases.md)
  *   try      run the statements, prepare                    run them with undo rows, commit
  *   confirm  COMMIT PREPARED, XA COMMIT                     drop the undo rows
  *   cancel   ROLLBACK PREPARED, XA ROLLBACK; a tombstone    take the rows back

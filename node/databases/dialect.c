@@ -72,7 +72,7 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
 #define MARIADB_CREATE(collation) GUARD_SQL_MYSQL_CREATE("{table}", GUARD_SQL_MYSQL_COLUMNS, collation)
 
 /* A branch that an application has prepared may have its state in the plain row
- * (docs/reference/branch-identity.md). */
+ * (spec/branch-identity.md). */
 #define SHARED_READ                                                                                          \
     "select state, token, calls from {table} where branch = {branch} and "                                   \
     "(xid in ({xid}, {scoped}) and state <= 4 "                                                              \

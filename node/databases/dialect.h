@@ -65,7 +65,7 @@ enum dialect_text {
     DIALECT_TEXT_NR
 };
 
-/* Keys under which an application's guard may keep a branch (docs/reference/branch-identity.md).
+/* Keys under which an application's guard may keep a branch (spec/branch-identity.md).
  * `plain` empty: there is
  * only the coordinator's own row. */
 struct dialect_shared {

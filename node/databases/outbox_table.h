@@ -1,4 +1,4 @@
-/* The statements on an outbox table; docs/reference/outbox-table.md describes its columns and states.
+/* The statements on an outbox table; spec/outbox-table.md describes its columns and states.
  *
  * Each request is one round trip, so a leader that is paused holds no lock.  Reads take no locks.  On MariaDB
  * and MySQL the leader changes rows by single primary keys, because a range waits for open senders. */

@@ -19,7 +19,7 @@
  *
  * followed by the branch's own headers and those of the transaction; the body is the payload.  Transactions
  * of DTM's style are called as DTM calls (executor_form.c), those headers included.
- * docs/reference/participant-protocol.md
+ * docs/modes/participants.md
  * says what an answer means.
  *
  * The way back of a branch (compensate, cancel) never starts while this leader's call of its way forward

@@ -26,7 +26,7 @@ static void ask(const struct bank *b, const char *path, const char *body, char a
         bench_die("%s: %.500s", path, answer);
 }
 
-/* Begin, work and prepare, as docs/how-to/prepare-branches.md shows it; perhaps commit. */
+/* Begin, work and prepare, as docs/modes/xa.md shows it; perhaps commit. */
 static void application(const struct bank *b, bool decided)
 {
     char xid[48], text[512], answer[4096], debit[160], credit[160];

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the figures of docs/reference/performance.md, and keeps the output of each part in BUILD/figures.
+"""Measures the figures of docs/operate/performance.md, and keeps the output of each part in BUILD/figures.
 
 The machine must be idle.  All parts together take about two hours on two cores, and 20 GB in TMPDIR."""
 import argparse

@@ -8,7 +8,7 @@ work=$(mktemp -d)
 out=$work/out
 trap 'rm -r "$work"' EXIT
 cat >"$out" <<'EOF'
-# Three nodes of assent.  docs/how-to/kubernetes.md says how to use this file.
+# Three nodes of assent.  docs/operate/kubernetes.md says how to use this file.
 # It is what the chart makes by default: change deploy/helm/, then run tests/deploy/chart.sh . write
 EOF
 helm template assent deploy/helm/assent 2>/dev/null | sed '/^# Source: /d' >>"$out"

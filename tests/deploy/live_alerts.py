@@ -293,7 +293,7 @@ def cause_full_leader():
 
 
 def cause_full_volume():
-    """The repair and its check are those of docs/how-to/grow-volume.md."""
+    """The repair and its check are those of docs/operate/nodes.md#grow-a-volume."""
     warning = "the disk has less free space than"
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(contextlib.closing(Cluster(BUILD)))

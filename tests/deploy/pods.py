@@ -29,7 +29,7 @@ BRIDGE = "pods"
 NET = "10.77.0"
 INSIDE = "ASSENT_TEST_PODS"  # set in the namespaces of the test
 DOMAIN = "assent-nodes.default.svc"
-# As docs/how-to/kubernetes.md has them.
+# As docs/operate/kubernetes.md has them.
 NAMES = f"assent,assent.default,assent.default.svc,assent.default.svc.cluster.local,*.{DOMAIN}"
 MUTUAL = sys.argv[3:] == ["mutual"]
 
@@ -230,7 +230,7 @@ def update_waits_for_an_unready_pod(world: World) -> None:
 
 
 def grow_to_five(world: World) -> None:
-    """As docs/how-to/kubernetes.md says; chart.sh shows that the new pods have the template of the old ones."""
+    """As docs/operate/kubernetes.md says; chart.sh shows that the new pods have the template of the old ones."""
     for number in (4, 5):
         world.pods.append(Pod(world, number))
         world.pods[-1].start()

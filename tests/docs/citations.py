@@ -16,10 +16,10 @@ import re
 import sys
 from typing import Dict, Iterator, List, NamedTuple, Set
 
-SKIPPED = {".git", "build", ".local", "jepsen-runs", "corpus", "__pycache__", "wrong"}
+SKIPPED = {".git", ".local", "jepsen-runs", "corpus", "__pycache__", "wrong"}
 SOURCES = (".c", ".h", ".sh", ".py", ".cmake", ".awk", ".txt", ".in", ".1", ".3", ".8", ".yml", ".json")
-# Headers of libraries, and names that stand for any file.
-FOREIGN = {"cmocka.h", "file.c", "fuzz_x.c"}
+# Files of libraries and frameworks, and names that stand for any file.
+FOREIGN = {"cmocka.h", "file.c", "fuzz_x.c", "manage.py"}
 
 FENCE = re.compile(r"^```")
 HEADING = re.compile(r"^#{1,6}\s+(.*?)\s*#*$")
@@ -46,7 +46,7 @@ class Tree:
         self.root = root
         self.files: List[str] = []
         for folder, folders, names in os.walk(root):
-            folders[:] = sorted(f for f in folders if f not in SKIPPED)
+            folders[:] = sorted(f for f in folders if f not in SKIPPED and (folder, f) != (root, "build"))
             self.files += [os.path.relpath(os.path.join(folder, name), root) for name in sorted(names)]
         self.endings: Set[str] = set()
         self.folders: Set[str] = set()
@@ -57,11 +57,11 @@ class Tree:
 
     def has(self, name: str, beside: str) -> bool:
         """Is there a file of this name, or one whose path ends so?  `beside`: the file that names it.  Files in
-        folders that are none of ours belong to other projects, but a page is always one of ours."""
+        folders that are none of ours belong to other projects or to a build, but a page is always one of ours."""
         if name in FOREIGN or name in self.endings:
             return True
         first, slash, _ = name.partition("/")
-        if slash and first not in self.folders and not name.endswith(".md"):
+        if slash and (first == "build" or first not in self.folders) and not name.endswith(".md"):
             return True
         return os.path.exists(os.path.join(self.root, os.path.dirname(beside), name))
 

@@ -27,7 +27,7 @@ STRINGS = r'(?:"(?:[^"\\]|\\.)*"\s*)+'
 ERROR = re.compile(rf"X\((\w+), (\d+), (\d+), (\w+),\s*({STRINGS})\)")
 METRIC = re.compile(rf'\b(counter|gauge|histogram|head)\(\s*out,\s*"(\w+)",\s*(?:"(\w+)",\s*)?({STRINGS})')
 RETRY = {"NEVER": "no", "LATER": "later", "SAME_ID": "with the same key"}
-# Paragraphs of a command's --help that would repeat the page of routes and the how-to guides.
+# Paragraphs of a command's --help that would repeat the page of routes and the manual.
 LEFT_TO_HELP = ("fields:", "for example:")
 # The page of routes names a group in place of its fields, where a route takes all of them.
 FIELD_GROUPS = {
@@ -58,7 +58,7 @@ def page(title: str, introduction: str, body: str) -> str:
 
 
 def options(assentd: str) -> str:
-    return page("Server options", "The options of `assentd`. [Configuration](configuration.md) explains how to set them.",
+    return page("Server options", "The options of `assentd`. [Configuration](../operate/nodes.md#configuration) explains how to set them.",
                 output(assentd, "manual").replace("<", "&lt;"))
 
 
@@ -123,7 +123,7 @@ def metrics(sources: Path, exposed: str) -> str:
         implied = "counter" if name.endswith("_total") else "gauge"
         rows.append((shown if kind == implied else f"{shown} ({kind})", text))
     return page("Metrics", "Each node serves these at `GET /metrics`. Names that end in `_total` are counters, and the "
-                "others are gauges unless they are marked. [Monitoring](../how-to/monitoring.md) explains which to watch.",
+                "others are gauges unless they are marked. [Monitoring](../operate/monitoring.md) explains which to watch.",
                 table(("metric", "meaning"), rows))
 
 
@@ -166,7 +166,7 @@ def routes(api: Dict[str, Any]) -> str:
     rows = [(", ".join(names), *description) for description, names in synonyms.items()]
     groups = table(("group", "fields"), ((f"*{group}*", ", ".join(names)) for group, names in FIELD_GROUPS.items()))
     return page("HTTP routes", "Required fields are bold, and `?waitMs` is a parameter of the URL. "
-                "[HTTP API](http-api.md) explains the conventions. "
+                "[HTTP API](../modes/http.md#requests-and-responses) explains the conventions. "
                 "`/api/v1/openapi.json` has the types, bounds and responses. A name in italics stands for a group of "
                 "optional fields:", groups + "\n\n" + table(("route", "purpose", "fields"), rows))
 

@@ -39,7 +39,7 @@ fi
 
 [ $# = 1 ] || die 'usage: distros.sh WORK_DIR'
 [ "$(id -u)" = 0 ] || die 'debootstrap and mounts need root: sudo make test-distros'
-command -v micromamba >/dev/null || die 'micromamba is missing: see "Toolchain" in docs/how-to/install.md'
+command -v micromamba >/dev/null || die 'micromamba is missing: see "Toolchain" in docs/operate/install.md'
 for tool in debootstrap unshare rsync git; do
     command -v $tool >/dev/null || die "$tool is missing: run deploy/setup.sh package"
 done

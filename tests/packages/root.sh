@@ -105,7 +105,7 @@ code=0
 in_root runuser -u assent -- assentd --config /etc/assent/assent.yaml 2>"$work/said" || code=$?
 [ $code = 64 ] || die "a node that nobody has configured ended with $code: $(cat "$work/said")"
 
-say 'fill in the file as docs/how-to/install.md says, and start'
+say 'fill in the file as docs/operate/install.md says, and start'
 in_root assentctl cert init --dir /root/certs localhost >/dev/null
 od -An -tx1 -N32 /dev/urandom | tr -d ' \n' >"$root/root/certs/admin-token"
 in_root sh -euc 'cd /root/certs

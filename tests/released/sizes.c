@@ -1,5 +1,5 @@
 /* Sizes that programs out there were compiled with, on 64-bit machines.  A struct that no longer
- * fits here breaks them: docs/internals/contributing.md, "A new option or field of the C library". */
+ * fits here breaks them: CONTRIBUTING.md, "A new option or field of the C library". */
 #include "assent/client.h"
 #include "assent/guard.h"
 

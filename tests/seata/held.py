@@ -1,6 +1,6 @@
 """Rows of enrolled tables that a Java service and SQL both want: whoever holds one keeps the other away.
 
-docs/how-to/migrate-from-seata.md."""
+docs/migrate/seata.md."""
 import functools
 
 from databases import Postgres

@@ -3,7 +3,7 @@
  *
  * Nothing here comes from the code under test.  A transaction may be undone only for a cause
  * somebody knows of: its client wished it, a participant refused, an operator acted, the
- * transaction around it turned back, or its time was over (C3 and C10 in docs/reference/guarantees.md).
+ * transaction around it turned back, or its time was over (C3 and C10 in docs/build/guarantees.md).
  * It may be done only when it was asked for, and never when somebody was told the contrary (C1,
  * C2).  Its steps and compensations run in their order (C14). */
 #ifndef TESTS_SIM_ASKED_H

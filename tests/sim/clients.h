@@ -3,7 +3,7 @@
  * A *kind* is a row of functions that plays one script.  A client plays one script at a time:
  * it sends a request to whatever node it likes, repeats it under the same Idempotency-Key until
  * somebody answers, and gives the answer to its kind, which sends the next, waits, or is done.
- * Answers to repetitions that come later must be the same (C18 in docs/reference/guarantees.md).
+ * Answers to repetitions that come later must be the same (C18 in docs/build/guarantees.md).
  *
  * A *helper* is a client that plays one script and is gone: a participant's acknowledgement,
  * another run of a workflow. */

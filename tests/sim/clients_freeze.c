@@ -3,7 +3,7 @@
  * A freeze holds from the moment somebody is told that it was granted until the decision leaves
  * its client, if that decision then proves that the transaction had not ended before.  During
  * that time no conflicting freeze may hold, and the resource never sees a smaller token.
- * Tokens grow; at the end nothing is frozen (C15 in docs/reference/guarantees.md). */
+ * Tokens grow; at the end nothing is frozen (C15 in docs/build/guarantees.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

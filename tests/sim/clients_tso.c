@@ -4,7 +4,7 @@
  * A read round confirms the leader; then it grants from the window it has committed
  * (statemachine/clocks/tso.c).  Ranges are disjoint, and each is above all that was answered before it
  * was asked for, whoever led.  What was granted stays below the bound in the log (C16
- * in docs/reference/guarantees.md). */
+ * in docs/build/guarantees.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

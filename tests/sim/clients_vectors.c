@@ -4,7 +4,7 @@
  *   version  read an object and write it knowing what was read: nothing is lost, and nothing
  *            that was overwritten knowingly comes back
  *
- * This is C17 in docs/reference/guarantees.md. */
+ * This is C17 in docs/build/guarantees.md. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -11,7 +11,7 @@ bool oracle_is_flagged(struct world *w, struct assent_bytes xid);
 /* The decision that some node has applied. */
 int oracle_decision(struct world *w, struct assent_bytes xid);
 /* Note what is known when a read begins, and check what the read then says.  After somebody was
- * told of a decision, every later read must tell the same one (C2 in docs/reference/guarantees.md). */
+ * told of a decision, every later read must tell the same one (C2 in docs/build/guarantees.md). */
 struct oracle_sight {
     bool begun;
     int told;

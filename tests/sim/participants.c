@@ -228,7 +228,7 @@ static void done(struct world *w, const struct row *r)
     asked_done(w, xid_of(r), oracle_told_decision(w, xid_of(r)));
 }
 
-/* ---- operations, with the guard of docs/reference/participant-protocol.md: each answers a status ---- */
+/* ---- operations, with the guard of docs/modes/participants.md: each answers a status ---- */
 
 static int op_query(struct world *w, struct row *r)
 {

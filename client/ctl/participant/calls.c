@@ -166,7 +166,7 @@ static void corrupt_signature(char *signature)
     }
 }
 
-/* With the key that a library derives for the xid (docs/reference/core-protocol.md). */
+/* With the key that a library derives for the xid (spec/core-protocol.md). */
 static bool sign_as_sender(struct assent_bytes propagation_key, struct assent_bytes xid,
                            const struct signature_call *subject, int64_t now_ms,
                            char out[SIGNATURE_BYTES_MAX])

@@ -1,6 +1,6 @@
 package main
 
-// The guard on MariaDB and MySQL, as docs/reference/guard-sql.md specifies it.
+// The guard on MariaDB and MySQL, as spec/guard-sql.md specifies it.
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-"""Helpers for an application's tests, and the pytest plugin (docs/how-to/test-your-service.md).
+"""Helpers for an application's tests, and the pytest plugin (docs/build/testing.md).
 
 Once it is imported, a service needs none of its settings, and a request that finds no node fails at once.
 Tests neither have the service URL probed nor prune guard rows.

@@ -1,5 +1,5 @@
 /* The field positions and limits of the commands of processes, whose rows are in transactions.h.
- * docs/reference/process-protocol.md specifies them. */
+ * spec/process-protocol.md specifies them. */
 #ifndef COMMON_CODEC_COMMANDS_PROCESS_H
 #define COMMON_CODEC_COMMANDS_PROCESS_H
 

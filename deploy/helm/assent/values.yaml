@@ -1,4 +1,4 @@
-# 3 survive the loss of one node, 5 the loss of two.  It can grow: docs/how-to/kubernetes.md.
+# 3 survive the loss of one node, 5 the loss of two.  It can grow: docs/operate/kubernetes.md.
 replicas: 3
 # The replicas at the installation.  Default: read from the installed release.  Set it before growing if you use
 # `helm template` or a tool built on it.
@@ -16,7 +16,7 @@ image:
 imagePullSecrets: []
 #  - name: registry
 
-# Secrets in the namespace of the release.  docs/how-to/kubernetes.md makes them.
+# Secrets in the namespace of the release.  docs/operate/kubernetes.md makes them.
 tls:
   secret: assent-tls  # tls.crt, tls.key, ca.crt
   # With options.tls-client-ca-file: tls.crt and tls.key for probes, hooks and Prometheus.  Default: the node's.
@@ -28,7 +28,7 @@ token:
 # No TLS, no authentication and no secrets: for development.
 insecure: false
 
-# Further options of assentd: docs/reference/configuration.md.
+# Further options of assentd: docs/operate/nodes.md#configuration.
 options: {}
 #  alert-url: https://hooks.example/assent
 

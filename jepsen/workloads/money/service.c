@@ -1,5 +1,5 @@
 /* The participant of TCC and sagas: instances of one service that share the two databases and use the
- * product's guard as docs/how-to/guard.md shows it.  By chance an instance fails, works late or loses
+ * product's guard as docs/modes/participants.md shows it.  By chance an instance fails, works late or loses
  * its answer
  * (stub.h), so calls repeat and overtake each other. */
 #include <stdio.h>

@@ -7,7 +7,7 @@
  * time only.  A submit or abort that wants its result (wait_result) goes on to WATCH, and what
  * it sees there is looked up once more before it is told, unless it is the end that was wanted.
  *
- * docs/how-to/migrate-from-dtm.md says what is different from DTM on purpose. */
+ * docs/migrate/dtm.md says what is different from DTM on purpose. */
 #include "node/api/dtm/dtm.h"
 
 #include <assert.h>

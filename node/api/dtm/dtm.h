@@ -3,7 +3,7 @@
  * A door translates and holds no rules.  dtm_routes.c knows the paths, dtm_json.c what clients
  * send, dtm_commands.c which command that is, event_watch.h waits for its result, dtm_answer.c
  * and dtm_view.c write what clients read, dtm_rpc.c the same as JSON-RPC, dtm_grpc.c by gRPC,
- * dtm_read.c and dtm.c lead each conversation. docs/how-to/migrate-from-dtm.md says what is different
+ * dtm_read.c and dtm.c lead each conversation. docs/migrate/dtm.md says what is different
  * from DTM on purpose. */
 #ifndef NODE_DTM_H
 #define NODE_DTM_H

@@ -11,7 +11,7 @@
  *   nacos.h            registration with Nacos
  *   managers.h         resource managers that are connected here, and what they are asked
  *
- * A door translates and holds no rules.  docs/how-to/migrate-from-seata.md says what is different from
+ * A door translates and holds no rules.  docs/migrate/seata.md says what is different from
  * Seata's own server. */
 #ifndef NODE_SEATA_H
 #define NODE_SEATA_H

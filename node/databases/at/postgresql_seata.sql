@@ -1,4 +1,4 @@
--- Rows that Java services with Seata's client hold (docs/how-to/migrate-from-seata.md), for the triggers of postgresql.sql.
+-- Rows that Java services with Seata's client hold (docs/migrate/seata.md), for the triggers of postgresql.sql.
 --
 -- Such a service changes rows, has them locked by the coordinator, writes a row into its undo_log and
 -- commits, all in one transaction.  So that row tells whose the changes were:

@@ -1,7 +1,7 @@
 /* What a call looks like: its URL, headers and body, from a loaded piece of work.
  *
  * Native style: POST, the operation in Assent-* headers.  DTM's style
- * (docs/reference/participant-protocol.md): query
+ * (docs/modes/participants.md): query
  * parameters, GET without a payload.  DTM's participants get the Assent-* headers too: they pass them
  * by, and a guard may use the token.  A JSON-RPC branch gets one object in either style. */
 #include <assert.h>

@@ -1,5 +1,5 @@
 /* Step results at the executor: taking one from a response, and passing stored ones to a call
- * (docs/reference/participant-protocol.md#results). */
+ * (docs/modes/participants.md#results). */
 #ifndef NODE_EXECUTOR_RESULT_H
 #define NODE_EXECUTOR_RESULT_H
 

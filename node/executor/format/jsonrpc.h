@@ -1,4 +1,4 @@
-/* JSON-RPC 2.0 as DTM's participants speak it: docs/reference/participant-protocol.md. */
+/* JSON-RPC 2.0 as DTM's participants speak it: docs/modes/participants.md. */
 #ifndef NODE_JSONRPC_H
 #define NODE_JSONRPC_H
 

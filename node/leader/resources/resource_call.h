@@ -49,7 +49,7 @@ struct resource_call {
 int resource_call_test(struct resource_call *call, struct node *node, struct assent_bytes resource,
                        resource_call_cb cb, const char **why);
 /* What is prepared there: {resource, prepared: [...], more}, the rows as
- * docs/how-to/register-databases.md shows
+ * docs/operate/databases.md shows
  * them.  Likewise. */
 int resource_call_prepared(struct resource_call *call, struct node *node, struct assent_bytes resource,
                            resource_call_cb cb);

@@ -1,6 +1,6 @@
 /* Money between a PostgreSQL and a MariaDB server in mode AT, with three nodes: both commit at
  * once, and get their rows back when the transaction rolls back, whatever dies in between.
- * docs/reference/at.md. */
+ * docs/modes/at.md. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

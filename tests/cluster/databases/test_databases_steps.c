@@ -14,7 +14,7 @@
 
 #include "money.h"
 
-#define CRASHED 86 /* docs/how-to/simulate-faults.md */
+#define CRASHED 86 /* docs/build/testing.md#simulate-faults */
 
 static struct money m;
 static bool passed;

@@ -13,7 +13,7 @@
 #include "common/directory.h"
 #include "noise.h"
 
-#define EXIT_BROKEN 70 /* docs/reference/configuration.md */
+#define EXIT_BROKEN 70 /* docs/operate/nodes.md#configuration */
 #define ROWS        40
 #define ROW_BYTES   20000
 #define PATH_BYTES  700

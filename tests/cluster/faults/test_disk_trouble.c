@@ -23,7 +23,7 @@
 #include "noise.h"
 #include "skip.h"
 
-#define EXIT_BROKEN 70 /* docs/reference/configuration.md */
+#define EXIT_BROKEN 70 /* docs/operate/nodes.md#configuration */
 #define NEEDLE      "a-clock-whose-name-stands-in-one-entry-only"
 
 static const char *const to_the_end[] = {"--min-free-mb", "0", "--log-presize-mb", "1", NULL};

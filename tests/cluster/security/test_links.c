@@ -215,7 +215,7 @@ static void killed_leaders_lose_nothing(void **state)
     passed = true;
 }
 
-/* As docs/how-to/tls.md says: every node to `both`, then every node to `required`. */
+/* As docs/operate/tls.md says: every node to `both`, then every node to `required`. */
 static void a_running_cluster_changes_node_by_node(void **state)
 {
     static const char *const modes[] = {"both", "required"};

@@ -1,6 +1,6 @@
 //go:build recipes
 
-// The recipes of docs/build/go.md and the how-to guides. recipes_test.go compares them with the pages, and compiles them.
+// The recipes of docs/build/go.md and the other pages. recipes_test.go compares them with the pages, and compiles them.
 package main
 
 import (

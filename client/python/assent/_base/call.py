@@ -1,4 +1,4 @@
-"""A call to a participant: its signature, headers and scope (docs/reference/branch-identity.md)."""
+"""A call to a participant: its signature, headers and scope (spec/branch-identity.md)."""
 
 import dataclasses
 import functools

@@ -1,4 +1,4 @@
-"""The statements on an outbox table; docs/reference/outbox-table.md describes it."""
+"""The statements on an outbox table; spec/outbox-table.md describes it."""
 
 import base64
 import contextlib

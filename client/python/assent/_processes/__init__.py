@@ -1,1 +1,1 @@
-"""Processes: functions that run transactions over days (docs/reference/processes.md)."""
+"""Processes: functions that run transactions over days (docs/build/processes.md)."""

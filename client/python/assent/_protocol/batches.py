@@ -1,4 +1,4 @@
-"""Lets concurrent registrations share a request (docs/reference/core-protocol.md, "Several requests in one").
+"""Lets concurrent registrations share a request (spec/core-protocol.md, "Several requests in one").
 
 No thread or task exists for that.  Whoever finds no request in flight sends all that is queued, and then wakes the
 members of its request, and the first one that has been queued meanwhile.

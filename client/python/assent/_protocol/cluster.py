@@ -1,6 +1,6 @@
 """Decides which cluster a client belongs to, and remembers what it has done there.
 
-docs/reference/cluster-identity.md has the rules.  Threads may share these objects: each change is one assignment.
+docs/build/shipping.md#cluster-identity has the rules.  Threads may share these objects: each change is one assignment.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""The headers that carry a transaction to another service and its vote back (docs/reference/core-protocol.md)."""
+"""The headers that carry a transaction to another service and its vote back (spec/core-protocol.md)."""
 
 import hashlib
 import hmac

@@ -1,4 +1,4 @@
-"""Reads what the response to a joined request says about its work (docs/reference/core-protocol.md)."""
+"""Reads what the response to a joined request says about its work (spec/core-protocol.md)."""
 
 from collections.abc import Mapping
 from http import HTTPStatus

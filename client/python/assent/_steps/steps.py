@@ -1,4 +1,4 @@
-"""Saga and TCC steps that are declared with a decorator (docs/reference/steps.md)."""
+"""Saga and TCC steps that are declared with a decorator (docs/build/steps.md)."""
 
 import contextlib
 import contextvars

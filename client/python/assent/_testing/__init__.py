@@ -1,1 +1,1 @@
-"""The helpers for an application's tests (docs/how-to/test-your-service.md)."""
+"""The helpers for an application's tests (docs/build/testing.md)."""

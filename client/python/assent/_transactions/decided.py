@@ -1,4 +1,4 @@
-"""A transaction that the commit of its caller's local transaction decides (docs/reference/steps.md).
+"""A transaction that the commit of its caller's local transaction decides (docs/build/steps.md).
 
     local begin --- work --- flush --- insert the row --- (delegate) --- local commit --- conclude
                       '--- the first step begins it, here or in another service, and stores the query for that row

@@ -1,4 +1,4 @@
-"""The transaction at which a caller or a joined request registers its steps (docs/reference/core-protocol.md).
+"""The transaction at which a caller or a joined request registers its steps (spec/core-protocol.md).
 
 Its first step begins it, in whichever service that runs.  The others learn of that from the votes.
 """

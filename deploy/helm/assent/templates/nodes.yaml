@@ -80,13 +80,13 @@ spec:
         - name: assentd
           image: {{ include "assent.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # A ConfigMap may add options for one pod, such as --join: docs/how-to/kubernetes.md.
+          # A ConfigMap may add options for one pod, such as --join: docs/operate/kubernetes.md.
           command:
             - sh
             - -c
             - |
               trap exit TERM
-              while [ -e /etc/assent-replaced/hold ]; do sleep 1; done # docs/how-to/restore-kubernetes.md
+              while [ -e /etc/assent-replaced/hold ]; do sleep 1; done # docs/operate/kubernetes.md#back-up-and-restore
               flags=$(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
               case ",$ASSENT_CLUSTER" in
               *",$ASSENT_ID="*) ;;

@@ -1,4 +1,4 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): legal moves, bodies
+/* Claims about the interface for DTM's clients (docs/migrate/dtm.md): legal moves, bodies
  * that make no sense,
  * and what the metrics and listings have of so many transactions.
  *

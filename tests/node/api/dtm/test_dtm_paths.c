@@ -1,4 +1,4 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): topics, workflows,
+/* Claims about the interface for DTM's clients (docs/migrate/dtm.md): topics, workflows,
  * JSON-RPC and namespaces.
  *
  * The nodes run over the fake log.  Nothing is called: the URLs are empty, which counts as done

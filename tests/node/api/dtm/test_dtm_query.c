@@ -1,4 +1,4 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): what query shows,
+/* Claims about the interface for DTM's clients (docs/migrate/dtm.md): what query shows,
  * and waiting for a result.
  *
  * The nodes run over the fake log.  Nothing is called: the URLs are empty, which counts as done

@@ -4,7 +4,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 
-/** Tells whether a cluster is down. docs/reference/core-protocol.md defines that. */
+/** Tells whether a cluster is down. spec/core-protocol.md defines that. */
 final class Outage {
     private static final long DOWN_AFTER_NS = TimeUnit.SECONDS.toNanos(5);
 

@@ -18,7 +18,7 @@ import java.util.Set;
 import java.util.StringJoiner;
 
 /**
- * An outbox table, as the database's row in {@code assent_outboxes} describes it (docs/reference/outbox-table.md). On PostgreSQL,
+ * An outbox table, as the database's row in {@code assent_outboxes} describes it (spec/outbox-table.md). On PostgreSQL,
  * {@code location} is the {@link #POSTGRESQL_SERVER} at which the recorded location was verified. {@code owners} is null for a
  * table that is newer than the transaction's snapshot, which hides that row. On MariaDB and MySQL a send checks only the
  * location, because a read of that row would take the snapshot, and MariaDB refuses to update a row that has changed since.

@@ -20,7 +20,7 @@ import java.util.concurrent.TimeoutException;
 
 /**
  * Combines concurrent requests in {@code POST /batch}. One of the waiting threads sends it, so a lone request needs no second
- * thread. docs/reference/core-protocol.md has the rules.
+ * thread. spec/core-protocol.md has the rules.
  */
 final class RequestQueue {
     private static final System.Logger LOG = System.getLogger("assent.client");

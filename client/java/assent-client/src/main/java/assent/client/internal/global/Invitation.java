@@ -12,7 +12,7 @@ import java.util.regex.Pattern;
 
 /**
  * The header {@code Assent-Transaction}, which permits one request to begin the transaction {@code xid} within
- * {@code parent}. docs/reference/core-protocol.md specifies it.
+ * {@code parent}. spec/core-protocol.md specifies it.
  *
  * @param nestedXid the xid that the request takes, which is another one if it has followed a redirect
  */

@@ -13,7 +13,7 @@ import java.util.stream.Collectors;
 
 /**
  * Registers branches at one transaction, which is a caller's own or the one that a request has joined. If that begins on demand,
- * this class also keeps track of whether it has. docs/reference/core-protocol.md has the rules.
+ * this class also keeps track of whether it has. spec/core-protocol.md has the rules.
  */
 public final class Registrar {
     /** The value of {@code Assent-Begun} if a request has not tried to register anything. */

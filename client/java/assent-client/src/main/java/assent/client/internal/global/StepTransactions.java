@@ -16,7 +16,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
-/** Not part of the API. Connects declared steps to global transactions; see docs/reference/core-protocol.md. */
+/** Not part of the API. Connects declared steps to global transactions; see spec/core-protocol.md. */
 public final class StepTransactions {
     private static final SecureRandom RANDOM = new SecureRandom();
 

@@ -5,7 +5,7 @@ import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
-/** The header {@code Assent-Written-Tables}, which docs/reference/core-protocol.md specifies. */
+/** The header {@code Assent-Written-Tables}, which spec/core-protocol.md specifies. */
 public final class TableChecksums {
     /** As a table, it stands for all of its database. As a checksum, it stands for all of any database. */
     public static final String ANY = "*";

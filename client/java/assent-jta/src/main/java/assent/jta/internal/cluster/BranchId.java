@@ -9,7 +9,7 @@ import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 
-/** A prepared id as an XA identifier; docs/reference/branch-identity.md specifies it. */
+/** A prepared id as an XA identifier; spec/branch-identity.md specifies it. */
 public record BranchId(String gtrid, String bqual) implements Xid {
     public static final int FORMAT = 1634956148;
     private static final String LOCAL_TAG = "local";

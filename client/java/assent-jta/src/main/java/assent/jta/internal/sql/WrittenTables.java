@@ -16,7 +16,7 @@ import java.util.zip.CRC32;
 
 /**
  * The checksums of tables with uncommitted writes, which the services of a transaction pass each other as
- * docs/reference/core-protocol.md specifies. Each request is a separate transaction in the database, and misses the writes of the
+ * spec/core-protocol.md specifies. Each request is a separate transaction in the database, and misses the writes of the
  * others.
  */
 public final class WrittenTables {

@@ -7,7 +7,7 @@ import java.sql.SQLException;
 import java.util.List;
 import javax.sql.DataSource;
 
-/** Deletes the guard rows of one database that no cluster needs. docs/reference/core-protocol.md has the rules. */
+/** Deletes the guard rows of one database that no cluster needs. spec/core-protocol.md has the rules. */
 public record GuardPruner(AssentClient client, DataSource source) {
     private static final int PAGE_ROWS = 500;
 

@@ -16,7 +16,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
 
-/** A global transaction that the commit of a local one decides. docs/reference/core-protocol.md has the protocol. */
+/** A global transaction that the commit of a local one decides. spec/core-protocol.md has the protocol. */
 public class LocalDecision {
     private static final String CONCLUDE_PATH = "/transaction/conclude";
     private static final Set<String> PENDING = Set.of("PREPARING", "COMMITTING");

@@ -31,7 +31,7 @@ import org.springframework.util.ClassUtils;
 /** Creates the guard's table where steps and callers need it, and reads once what identifies that database. */
 public final class StepDatabases {
     static final String TABLE = "assent_branch";
-    /** The xid of the rows that describe the table itself; docs/reference/core-protocol.md specifies them. */
+    /** The xid of the rows that describe the table itself; spec/core-protocol.md specifies them. */
     static final String OWN_XID = "assent-steps";
     static final String CLUSTER_ROW = "cluster ";
 
