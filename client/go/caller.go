@@ -72,6 +72,14 @@ type caller[Tx any] struct {
 // If work, a step or the commit fails, the error is an *OutcomeError that matches the cause and ErrRolledBack. It
 // matches ErrUnknown instead if any work may have committed. When ctx ends, Transaction no longer waits for the
 // cluster, and the compensations follow in the background.
+//
+// The causes of [ErrUnknown] include a listed service that has responded without joining, and a commit across a restore
+// of the cluster. [Client.Status] looks a transaction with steps up by the error's XID. The cluster does not know one
+// without a step, so look for its rows instead. Once ctx has ended, the error also matches that of ctx. If there is no
+// error, the confirms have normally run.
+//
+// Transaction is refused within another one, a joined request, a step, a callback or a consumer. It rolls back if a
+// step, a request or [Service.Send] is still running when work returns.
 func (s *Service[Tx]) Transaction(ctx context.Context, work func(context.Context, Tx) error, options ...TransactionOption) error {
 	if isJoined, err := s.joinCheck(ctx, work); isJoined {
 		return err

@@ -23,6 +23,16 @@ func (d Dialect) choose(postgreSQL, mySQL string) string {
 
 // Database adapts a driver or an ORM whose transactions have the type Tx. SQL and the packages assentpgx, assentgorm
 // and assentsqlx provide one, and AdaptSQL helps to write another.
+//
+// The transaction that a function gets from the library follows these rules:
+//
+//   - Only the library ends it. Commit, Rollback and their statements in SQL fail, and so does every statement after
+//     the end.
+//   - If it ends all the same, as through DDL on MariaDB, the error matches [ErrUnknown], and a transaction with steps
+//     gets the outcome HEURISTIC.
+//   - After a rollback to a savepoint around a step, the transaction can only roll back. Send each statement about a
+//     savepoint by itself.
+//   - After a deadlock on MariaDB or MySQL, no further statement commits.
 type Database[Tx any] interface {
 	Dialect() Dialect
 	// Begin returns the handle for the application, which must refuse a commit and every statement after the end,

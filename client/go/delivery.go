@@ -96,6 +96,8 @@ func (s *Service[Tx]) parseDelivery(header http.Header, body []byte) (d delivery
 // HandleStep runs the action or the compensation of a saga's step that a broker has delivered, at most once, and
 // acknowledges it to the cluster. The action declines with an error that matches ErrRefused. Acknowledge the message
 // to the broker if HandleStep returns nil, and otherwise have it delivered again.
+//
+// It verifies no signature, so restrict who may write to the queue.
 func HandleStep[Tx, A, R any](ctx context.Context, s *Service[Tx], headers map[string]string, body []byte,
 	action func(context.Context, Tx, A) (R, error), compensate func(context.Context, Tx, Call[A, R]) error) error {
 	header := makeHeader(headers)

@@ -3,6 +3,5 @@
 //
 // A [Service] connects a database to an assent cluster. [Saga] and [TCC] declare its steps, [Service.Transaction]
 // calls them, and [Service.Handler] serves their callbacks. [Service.Process] declares a function that runs such
-// transactions over days. The manual's page "The core protocol" specifies the exchange with the cluster and with
-// other services.
+// transactions over days. The manual's page "Go" describes the settings and the adapters.
 package assent

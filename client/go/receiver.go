@@ -34,6 +34,10 @@ func Unsigned() ReceiveOption { return func(o *receiveOptions) { o.acceptsUnsign
 // with an error that matches ErrRefused. That of a message may call steps, and needs no compensation.
 //
 // The payload is decoded as JSON, unless A is []byte.
+//
+// The action's result is the response's body. The action fails if the cluster would read that result as FAILURE or
+// ONGOING. It gets only its payload, and not the results that its step's UseResults names. See [Secrets] and [Unsigned]
+// for other senders.
 func Receive[Tx, A, R any](s *Service[Tx], action func(context.Context, Tx, A) (R, error),
 	compensate func(context.Context, Tx, Call[A, R]) error, options ...ReceiveOption) http.Handler {
 	var collected receiveOptions

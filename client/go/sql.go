@@ -8,6 +8,10 @@ import (
 )
 
 // SQL adapts database/sql. Steps run in the second pool, which may be the first one if that has no limit.
+//
+// A *sql.Tx of the library belongs to a DB of its own, through which the library sees commits and savepoints. Its Stmt
+// therefore refuses a statement of the application's DB, with "statement from different database used". Use its
+// PrepareContext instead.
 func SQL(dialect Dialect, callers, steps *sql.DB) Database[*sql.Tx] {
 	begin := func(ctx context.Context, db *sql.DB, options *sql.TxOptions) (*sql.Tx, error) {
 		return db.BeginTx(ctx, options)

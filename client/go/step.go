@@ -88,6 +88,14 @@ type storedResult struct {
 // use only their transaction, which the library commits. The compensation is called until it succeeds.
 //
 // Declare all steps before the service listens. Saga panics if the name is invalid or taken.
+//
+// The returned function needs the context of [Service.Transaction] or of a joined request, and returns
+// [ErrNoTransaction] otherwise. A failed step rolls that transaction back, even if its error is ignored. A step calls
+// no other step, and its requests join nothing. The library does not watch other connections.
+//
+// The argument and the result are copied through encoding/json. The step fails if its copy would lose anything, such as
+// an unexported field, or the last digits of a 64-bit number in an any. A time.Time keeps its zone, so every instance
+// needs the database of time zones, or the import of time/tzdata.
 func Saga[Tx, A, R any](s *Service[Tx], name string, action func(context.Context, Tx, A) (R, error),
 	compensate func(context.Context, Tx, Call[A, R]) error, options ...StepOption) func(context.Context, A) (R, error) {
 	return TCC(s, name, action, nil, compensate, options...)

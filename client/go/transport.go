@@ -18,6 +18,9 @@ type joiningTransport struct {
 
 // Transport returns a transport whose requests below the given URLs join the transaction of their context. Other
 // requests pass unchanged. If base is nil, it is http.DefaultTransport.
+//
+// A failed request prevents the commit, unless its service reports that it has run no step. Send a request that never
+// runs a step, such as a search, with the context of [Outside].
 func (c *Client) Transport(base http.RoundTripper, services ...string) (http.RoundTripper, error) {
 	if len(c.config.Keys) == 0 && !testing.Testing() { // assenttest gives the key later
 		return nil, errNoKey

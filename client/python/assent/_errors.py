@@ -47,6 +47,8 @@ class AlreadyCommitted(OutcomeUnknown):
     """The block did not run, because an earlier transaction with its xid has committed.
 
     A handler of `OutcomeUnknown`, which asks for the state, also handles this case correctly.
+
+    An xid that is active or has rolled back gives the `Error` EXISTS instead.
     """
 
     def __str__(self) -> str:

@@ -189,6 +189,8 @@ def saga_step[F: Callable[..., Any]](
 
     `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an effect
     elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
+
+    `assent.Steps` has the rules for all steps.
     """
     options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
     return lambda function: _declare(function, {"cancel": compensate}, using, options)

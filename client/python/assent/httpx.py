@@ -52,6 +52,13 @@ def intercept[C: (httpx.Client, httpx.AsyncClient)](
 
     services  the URLs below which services join; by default the client's `base_url`.  Other hosts get no header.
     key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
+
+    The requests join the innermost `transaction()`.  That rolls back if a request is still in flight at the block's
+    end, or if the headers of a response contradict each other.
+
+    A response with an error status rolls the transaction back too, and the `Error` at the block's end has it as
+    `status`.  If a service without XA databases has run no step for the request, you can commit without it: call
+    `raise_for_status()`, and catch its exception.
     """
     listed, is_async = Services(client, services or [client.base_url], key), isinstance(client, httpx.AsyncClient)
 

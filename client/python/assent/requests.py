@@ -54,6 +54,8 @@ def intercept[S: requests.Session](session: S, services: Sequence[str] | str, *,
 
     services  the URLs below which services join.  Other hosts get no header.
     key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
+
+    The rules are those of `assent.httpx.intercept()`.
     """
     listed, forward = Services(session, services, key), session.send
 

@@ -43,7 +43,18 @@ export interface Login {
   password: string | undefined;
 }
 
-/** Adapts a driver or an ORM. `assent/pg` and the other entry points provide one. */
+/**
+ * Adapts a driver or an ORM. `assent/pg` and the other entry points provide one.
+ *
+ * The transaction that a function gets from the library follows these rules:
+ *
+ * - The library ends it. A `COMMIT`, `ROLLBACK`, `BEGIN` or `release()` by the function is refused, and rolls the
+ *   transaction back. Every statement after the function's end is refused too.
+ * - If the function ends it in another way, as DDL does on MariaDB, the caller gets `OutcomeUnknown`. A transaction
+ *   with steps is then flagged as `HEURISTIC`.
+ * - A nested transaction is a savepoint. After a rollback to a savepoint around a step, here or in another service, the
+ *   transaction can only roll back.
+ */
 export interface Database<Tx> {
   dialect: Dialect;
   /** The connections of the pool for callers, and so the processes that make calls at once. By default it is 10. */

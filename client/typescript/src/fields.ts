@@ -4,6 +4,9 @@
  * Lists the fields of a stored type, as in `{ id: true, lines: { item: true, count: true }, coupon: "removed" }`. The
  * fields of an array are those of its elements. `true` accepts any value, such as a dictionary. A field that is
  * `"removed"` may still be in stored values, and is left out of them.
+ *
+ * A callback or a run of a process fails on a stored field that is not listed, and is repeated until an instance knows
+ * that field. Without a list, as in JavaScript, every field is passed on.
  */
 export type Fields<T> = true | FieldsOfObject<T>;
 

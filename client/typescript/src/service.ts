@@ -45,7 +45,13 @@ export class Service<Tx> {
     return this.#core.track(work());
   }
 
-  /** Declares a saga or TCC step, and returns the function that calls it. Declare all before the service listens. */
+  /**
+   * Declares a saga or TCC step, and returns the function that calls it. Declare all before the service listens.
+   *
+   * A step may use only the transaction that it is given. It calls no other step, and its requests join nothing. The
+   * library does not watch other connections. A failed step rolls its transaction back, even if you catch its error. So
+   * does one that is not awaited, or that is still running at the transaction's timeout.
+   */
   declareStep<A, R, KeepsResult extends boolean = false>(
     name: string,
     options: StepOptions<Tx, A, R, KeepsResult> & StepFields<A, R, KeepsResult>,
@@ -69,6 +75,10 @@ export class Service<Tx> {
   /**
    * Lets the middleware serve the cluster's HTTP messages and saga steps at `path`. It verifies each call's signature,
    * and runs its handler at most once.
+   *
+   * It responds with 401 unless the sender has the same propagation key, or `secrets` or `acceptsUnsigned` admits the
+   * call. The action's result is the response. A payload that is not JSON arrives as a `Buffer`. Only a saga's step
+   * needs `compensate`.
    */
   declareReceiver<A, R>(path: string, options: ReceiverOptions<Tx, A, R>): void {
     declareReceiver(this.#core, path, options as Receiver<Tx>);
@@ -81,6 +91,11 @@ export class Service<Tx> {
    * Throws `RolledBack` if the work or a step fails. Throws `OutcomeUnknown` if the commit's result cannot be
    * determined, if a function has ended its own transaction, if a service has responded without joining, or if the
    * cluster has forgotten a step that needs its confirm.
+   *
+   * Both errors have the `xid`, which `getXid(tx)` returns within the work, and `client.readStatus(xid)` returns the
+   * state of a transaction that has run a step. When the promise resolves, the confirms have normally run. `timeoutMs`
+   * also aborts the requests to listed services. The call is refused within another transaction, a joined request, a
+   * step, a callback or a consumer.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>, options: TransactionOptions = {}): Promise<T> {
     return this.#admit(() => {
@@ -111,6 +126,10 @@ export class Service<Tx> {
   /**
    * Returns a `fetch` whose requests below these URLs join the transaction of its third argument, and follow no redirect
    * then. They join nothing if that is the `tx` of a step, or a request that has no transaction.
+   *
+   * A failed request prevents the commit, unless its service reports that it has run no step. For a method such as
+   * POST, the cluster must confirm that report before the commit, so send a request that never runs a step with the
+   * global `fetch`.
    */
   createFetch(services: string[], send: typeof fetch = fetch): JoinedFetch {
     this.#core.callsServices = true;
@@ -158,6 +177,8 @@ export class Service<Tx> {
   /**
    * Runs the action or the compensation of a saga's step that a broker has delivered, at most once, and acknowledges
    * it to the cluster. Acknowledge the message to the broker afterwards, or have it delivered again if this throws.
+   *
+   * It verifies no signature, so restrict who may write to the queue.
    */
   handleStep<A, R>(
     headers: MessageHeaders,

@@ -34,7 +34,7 @@ export interface StepOptions<Tx, A, R, KeepsResult extends boolean = false> {
   compensate: Callback<Tx, A, R, KeepsResult>;
   /** Makes it a TCC step: called likewise if the global transaction commits. */
   confirm?: Callback<Tx, A, R, KeepsResult>;
-  /** Gives the callbacks the action's result. */
+  /** Gives the callbacks the action's result. Without it, reading `result` is an error. */
   keepResult?: KeepsResult;
   /** Also compensates a step that has not committed, as one with an effect outside the database needs. */
   alwaysCompensate?: boolean;
@@ -46,7 +46,12 @@ export interface StepOptions<Tx, A, R, KeepsResult extends boolean = false> {
   isolation?: Isolation;
 }
 
-/** Calls a step within the transaction of its caller's `tx`, or of a request that has passed the middleware. */
+/**
+ * Calls a step within the transaction of its caller's `tx`, or of a request that has passed the middleware.
+ *
+ * A nested transaction within that `tx` serves too, and so does the context of a handler of Hono. Because the
+ * transaction is an argument, the callback of a pool or a shared queue cannot join another order.
+ */
 export type Step<A, R> = (argument: A, txOrRequest: object) => Promise<R>;
 
 export interface Declaration<Tx> extends StepOptions<Tx, unknown, unknown, true> {

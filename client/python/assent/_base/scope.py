@@ -290,6 +290,17 @@ def outside() -> Iterator[None]:
 
     Its writes through other connections commit by themselves, and its requests to other services carry no transaction.
     A connection that is part of the enclosing block remains so.  The work does not see the transaction's writes.
+
+    Without this declaration, other Django aliases and SQLAlchemy engines may only read in XA, AT, a step, a guarded
+    call and a joined XA request.  A write through them raises `Error`, and so does an inner `transaction()` without
+    `parent`.
+
+    - The server reports writes, including those of functions and triggers, which costs one or two statements for each
+      transaction.  Sequences and locks need no declaration.  Log handlers and Django's database cache and sessions need
+      one only in a joined request.
+    - A write that is noticed only after its commit, such as DDL in MariaDB, makes the rollback HEURISTIC, or a guarded
+      call unfinished.
+    - Other writes are not watched in the mode TCC, in `message_on_commit()`, and in a block with `decided_by`.
     """
     scope = Scope(current.get())
     scope.is_deliberate = True

@@ -248,6 +248,9 @@ class AsyncGuard(BaseGuard):
         The table of guard rows is created if it is missing.  `keep_seconds` declares how long the broker may repeat a
         message, after which its record is deleted.  Within a transaction that `connection` decides, the block is part
         of that.
+
+        The consumer deletes such records itself, in a pass each hour that reads 100 rows before each delivery.  Without
+        `keep_seconds` they stay.
         """
         if is_connector(connection):
             raise TypeError("consume() takes a connection, not a function that opens one")

@@ -67,7 +67,54 @@ all_steps: weakref.WeakSet[Steps] = weakref.WeakSet()
 
 
 class Steps:
-    """The steps of one service.  Pass the object to `JoinMiddleware`, which serves their callbacks."""
+    """The steps of one service.  Pass the object to `JoinMiddleware`, which serves their callbacks.
+
+    These rules hold for all steps, including those of `assent.django`.
+
+    **Arguments and results** are stored as JSON, and restored by the callback's types, or else the step's.  They may
+    be:
+
+    - `None`, `bool`, `int`, `float`, `str`, `Decimal`, `UUID`, `date`, `time`, `timedelta`, `datetime` and enums;
+    - the fields of a `NamedTuple`, `TypedDict`, dataclass or pydantic model;
+    - lists, tuples, sets, dictionaries and unions of them.  Other mappings become a plain `dict`.
+
+    A value that would not come back equal fails the step, and so does changing an argument that a callback takes.  A
+    set may have another order in the callback.  The result has up to 64 KiB.  It is stored in the step's guard row, or
+    costs a request to the cluster if the table lacks the column `result`.
+
+    **The local transaction.**  Inside `atomic()`, an XA branch or another step, a step uses a second connection, which
+    lacks the caller's `SET LOCAL`.  If it waits for the lock of a branch or step, it fails as in a deadlock.  On
+    SQLite, steps cannot nest.  A step replaces a connection that the server has closed while it was idle.  These are
+    errors:
+
+    - A step or callback writes through another connection without `assent.outside()`.
+    - It returns an exception, a status from 300, a generator, a future or a streaming response, or its outermost
+      `atomic()` rolls back.  `False` fails too, unless the step's return type includes `bool` and a callback takes
+      `result`.
+    - A callback's hook fails, which leaves the branch unfinished until an operator repairs it.  Django's `robust=True`
+      permits the loss.
+    - A step runs in a thread without the transaction's context, or is still running when its block ends.
+    - A step catches a deadlock of MariaDB or MySQL, which has undone all its work.
+    - The function is an unbound method.  Use `steps.saga_step(compensate=api.refund)(api.charge)`.
+
+    The cluster records which step has failed, with the first line of its exception's message and of the innermost
+    cause.  The values that a database quotes in its error are left out.
+
+    **Context.**  Without a declaration, callbacks get the step's `decimal` context, and in Django its time zone,
+    language and schema of django-tenants.  A callback fails in another database than its step's, or with another
+    `schema_translate_map`.
+
+    **Cost.**  On PostgreSQL, the library adds two statements to the transaction of a step, and one to that of its
+    caller.  Where psycopg 3 has prepared no statement, as in Django, those of a step travel with its BEGIN and COMMIT.
+    On MariaDB and MySQL a caller also sets and releases a savepoint, and a step needs up to five more round trips,
+    which limit its lock waits and check its transaction.
+
+    **Work in the background.**  At its first request or transaction, a process has the cluster call the service's URL,
+    and repeats that until it succeeds.  Each order waits for one more request to the cluster until then, and so does
+    the first one in each database.  A service logs an error if the call fails for a minute, or if another service
+    responds.  A process with steps or a caller also prunes its guard tables once a day.  With `context` or
+    django-tenants, those are the tables of the tenants for which it has run a step.
+    """
 
     def __init__(
         self,
@@ -82,6 +129,7 @@ class Steps:
         url       at which the nodes reach any instance of this service; by default ASSENT_SERVICE_URL
         key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
         context   variables, such as the tenant, that have the same values in a step's callbacks
+        table     the name of the guard table
         """
         self._database, self._url, self._key = database, url, key
         self._context = {variable.name: variable for variable in context}

@@ -358,7 +358,16 @@ class AsyncClient(BaseClient):
 
 
 class Client(BaseClient):
-    """A client of one cluster and namespace.  Threads may share it; a forked process gets its own connections."""
+    """A client of one cluster and namespace.  Threads may share it; a forked process gets its own connections.
+
+    Requests follow the leader, and are retried under one idempotency key.  Keywords that a method does not name are
+    fields of the HTTP API in snake case, such as `timeout_ms`.  A submitted transaction goes on after a cancellation of
+    the call, and does not share the outcome of a local transaction around it.
+
+    JSON integers are exact, and fractions are `Decimal`.  Payloads may contain UUIDs, dates, times, enums, dataclasses
+    and pydantic models.  `Step` and `Branch` copy theirs, so you may refill it.  The URL `""` succeeds without a call,
+    so `Step("", acknowledge_ms=...)` only waits for its acknowledgement.
+    """
 
     def __enter__(self) -> Self:
         return self
@@ -374,6 +383,36 @@ class Client(BaseClient):
         `wait` limits the wait for work that the leader does after the decision.  Keywords are fields of the begin.
         With `decided_by`, a Django alias or a SQLAlchemy session, the block is part of that local transaction, whose
         commit decides.  `steps` then names the `Steps` of a session, unless it has the same engine.
+
+        A block with `decided_by` follows these rules:
+
+        - It commits at its end, and refuses `session.commit()`.  Within `atomic()`, `ATOMIC_REQUESTS` or
+          `session.begin()` it is a savepoint, and the enclosing commit decides.  It cannot run in a joined request or
+          another transaction.
+        - Its mode is TCC in the API, and `assentctl txn list` shows STEPS if it has only saga steps.
+        - The first step begins the global transaction, in whichever service it runs, and starts `timeout_ms`.  Until
+          then the cluster does not know `tx.xid`.  That holds if you pass only the fields `timeout_ms`, `business_key`,
+          `business_type` and `owner`.  If you pass any other field, such as `xid`, the block begins the transaction
+          before its first step or request.
+        - It writes a guard row only if it has steps, here or in other services, and waits for the registration of each.
+          It also waits for the cluster once for each request to a listed service that has run no step, unless the
+          method is GET, HEAD, OPTIONS or TRACE, or you send the request in `assent.outside()`.
+        - A lock, an XA service, a transaction with `parent=tx.xid` and, in Django, two `atomic()` blocks around the
+          block each call for one more request before the commit.
+        - Its writes to other databases commit as usual, and so do those that a called service makes outside its steps.
+          A service with XA databases refuses a write to any other.
+        - After a commit without confirms, it returns at once.  The cluster is told within 20 ms, when the process
+          exits, or by `close()`.  With confirms the block waits for them, up to `wait` seconds, and `on_commit()` hooks
+          and `after_commit` listeners run after that wait.  After a rollback it waits five seconds for the
+          compensations.  If some are still outstanding, the block logs that, and adds a note to its exception.
+        - Waiting for a callback could block the worker that must serve it.  Under Django with WSGI, and with a
+          synchronous client in an event loop, the block therefore runs its own steps' callbacks directly.
+        - A task that is cancelled, as by `asyncio.timeout()`, leaves its rollback in the cluster to another task.
+        - It raises `OutcomeUnknown` if it loses its connection during the commit and cannot find out the result.  So
+          does a block that fails after it has committed in SQL, as DDL does on MariaDB.  It also raises that error if
+          it has committed and then finds, while it waits for its confirms, that a restore or an operator has
+          intervened.  After an enclosing commit, that finding is logged as an error.
+        - A Django `TestCase` never commits, so there the block fails if another service has done work for it.
         """
         return BlockingContext(self._open_block(Transaction, wait, guard_table, {"mode": mode, **fields}))
 

@@ -39,6 +39,11 @@ import javax.net.ssl.TrustManagerFactory;
  * A client of one cluster and namespace. It is thread-safe; an application needs only one.
  *
  * <p>Requests throw {@link AssentException}. Payloads are any objects that Jackson can write.
+ *
+ * <p>Payloads and options are copied when you pass them, so you may refill an object for the next step. Numbers stay exact, as
+ * {@code long} or {@code BigDecimal}. The URL {@code ""} succeeds without a call.
+ *
+ * <p>The client ignores the JVM's HTTP proxy, and notices an interrupt only between attempts.
  */
 public final class AssentClient {
     private static final int MARK_DIGITS = 6;
@@ -178,7 +183,11 @@ public final class AssentClient {
         return new Message(this, Objects.requireNonNull(xid, "xid"));
     }
 
-    /** Begins a TCC transaction, which the cluster rolls back if it is undecided after {@code timeout}. */
+    /**
+     * Begins a TCC transaction, which the cluster rolls back if it is undecided after {@code timeout}.
+     *
+     * <p>With the xid of an existing transaction, it continues that one.
+     */
     public Tcc beginTcc(String xid, Duration timeout) {
         return new Tcc(this, post("/transaction/begin",
                 Json.object("xid", Objects.requireNonNull(xid, "xid"), "timeoutMs", timeout.toMillis())));
@@ -384,7 +393,11 @@ public final class AssentClient {
             return this;
         }
 
-        /** The bearer token, which implies TLS. The supplier is called for each attempt, so it can refresh the token. */
+        /**
+         * The bearer token, which implies TLS. The supplier is called for each attempt, so it can refresh the token.
+         *
+         * <p>With a token, {@code host:port} means HTTPS, and an address with {@code http://} is refused.
+         */
         public Builder token(Supplier<String> supplier) {
             token = supplier;
             return this;

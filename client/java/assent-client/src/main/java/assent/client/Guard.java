@@ -167,7 +167,12 @@ public final class Guard {
         return new Guard(dataSource, secrets.length == 0 ? List.of() : signed(dataSource, secrets).keys, client.senderKeys, 0);
     }
 
-    /** The same guard for consumers whose broker repeats a message within {@code retention}. Older rows may be pruned. */
+    /**
+     * The same guard for consumers whose broker repeats a message within {@code retention}. Older rows may be pruned.
+     *
+     * <p>An application that has {@code assent.steps.url} prunes those of its primary data source. Without a retention, the rows
+     * stay.
+     */
     public Guard keepMessages(Duration retention) {
         return new Guard(dataSource, keys, senders, countSeconds(retention));
     }

@@ -45,6 +45,10 @@ public final class Message {
      * that commits. {@code queryUrl} must lead to {@link Guard#handle} on the same database: the cluster asks
      * there if this process fails in between. A repetition with the same xid skips work that has committed.
      *
+     * <p>If the commit fails, the guard row decides: the method returns if the work has committed after all, and throws the
+     * {@code SQLException} if it has not. After an {@link OutcomeUnknownException}, repeat the call only with the same xid. On a
+     * pool of assent, the method throws the error of the JTA commit instead.
+     *
      * @throws OutcomeUnknownException if the commit has failed and its outcome cannot be read, or if that query has decided
      *     otherwise than the local transaction
      */

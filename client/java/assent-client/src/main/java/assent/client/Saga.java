@@ -27,7 +27,12 @@ public final class Saga {
         return this;
     }
 
-    /** Submits the saga and waits up to {@code wait} for its end. A rollback is a state, not an exception. */
+    /**
+     * Submits the saga and waits up to {@code wait} for its end. A rollback is a state, not an exception.
+     *
+     * <p>If the wait ends first, {@link TransactionState#hasEnded} is false, and the saga goes on. Ask
+     * {@link AssentClient#status} later. A saga does not share the outcome of a local transaction around it.
+     */
     public TransactionState submit(Duration wait) {
         return client.postAndWait("/transaction/saga", client.senderKeys.addKey(fields), wait);
     }

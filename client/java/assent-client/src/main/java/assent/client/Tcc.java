@@ -27,7 +27,12 @@ public final class Tcc implements AutoCloseable {
         return xid;
     }
 
-    /** Registers a branch and returns the headers to send with its try, which the caller makes next. */
+    /**
+     * Registers a branch and returns the headers to send with its try, which the caller makes next.
+     *
+     * <p>After an {@link OutcomeUnknownException}, repeat the call or roll back. Until then {@link #commit} fails, because the
+     * branch would be confirmed without its try.
+     */
     public Map<String, String> branch(String name, String confirmUrl, String cancelUrl, Object payload) {
         Step.requireUrl("confirmUrl", confirmUrl);
         Step.requireUrl("cancelUrl", cancelUrl);
@@ -67,7 +72,11 @@ public final class Tcc implements AutoCloseable {
         return lock(resource, "shared", wait);
     }
 
-    /** Decides to commit and waits up to {@code wait} for the confirms. */
+    /**
+     * Decides to commit and waits up to {@code wait} for the confirms.
+     *
+     * <p>If the wait ends first, {@link TransactionState#hasEnded} is false, and the transaction goes on.
+     */
     public TransactionState commit(Duration wait) {
         if (!untried.isEmpty()) {
             throw new AssentException("CONFLICT", "the branches " + untried + " may be registered, and would be confirmed "
@@ -83,7 +92,11 @@ public final class Tcc implements AutoCloseable {
         }
     }
 
-    /** Decides to roll back and waits up to {@code wait} for the cancels. */
+    /**
+     * Decides to roll back and waits up to {@code wait} for the cancels.
+     *
+     * <p>The request is sent despite an earlier interrupt of the thread.
+     */
     public TransactionState rollback(Duration wait) {
         decided = true;
         boolean interrupted = Thread.interrupted(); // or the client would send nothing, and the locks would stay

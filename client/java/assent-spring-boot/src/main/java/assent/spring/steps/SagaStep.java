@@ -9,6 +9,8 @@ import java.lang.annotation.Target;
 /**
  * Declares a method of a bean as a step of a saga. Each call commits its work at once, in a local transaction. If the caller's
  * transaction then rolls back, the cluster has the compensation run once. A step reports a failure by throwing.
+ *
+ * <p>{@linkplain assent.spring.steps The package} has the rules for steps, their callbacks and their callers.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

@@ -9,6 +9,8 @@ import java.lang.annotation.Target;
 /**
  * Declares a method of a bean as the try of a TCC branch. Each call commits its reservation at once, in a local transaction.
  * When the caller's transaction has ended, the cluster has the confirm or the cancel run once. A try fails by throwing.
+ *
+ * <p>{@linkplain assent.spring.steps The package} has the rules for steps, their callbacks and their callers.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)
