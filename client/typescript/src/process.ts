@@ -80,9 +80,9 @@ export type SignalFate = "STORED" | "REPEATED" | "UNDONE" | "DISCARDED" | "FLAGG
  * A step may not give them its `tx`. In a transaction that you have begun yourself on MariaDB or MySQL, also use
  * `withOutbox()`.
  *
- * The input, results and signals must be plain JSON of at most 64 KiB, and `undefined` becomes `null`. An instance makes
- * as many calls at once as its first pool has connections. The adapters for Kysely and Prisma take that number as a
- * fourth argument, and otherwise assume 10.
+ * The input, results and signals must be plain JSON of at most 64 KiB, and `undefined` becomes `null`. An instance
+ * makes as many calls at once as its first pool has connections. The adapters for Kysely and Prisma take that number as
+ * a fourth argument, and otherwise assume 10.
  */
 export interface Process<Tx, Input, Result, Signals> {
   /**
