@@ -31,7 +31,8 @@ func Unsigned() ReceiveOption { return func(o *receiveOptions) { o.acceptsUnsign
 
 // Receive returns the handler for the cluster's HTTP calls of a message or of a saga's step. It runs the action
 // and the compensation at most once each, and only for a sender that has the propagation key. The action declines
-// with an error that matches ErrRefused. That of a message may call steps, and needs no compensation.
+// with an error that matches ErrRefused. The action of a message needs no compensation. It is a caller, so it may call
+// steps and other services.
 //
 // The payload is decoded as JSON, unless A is []byte.
 //
