@@ -54,7 +54,7 @@ def create_pdoc(work: Path, out: Path) -> None:
     tools = install_python_tools(work / "pdoc", HERE / "requirements-pdoc.txt")
     library = SOURCES / "client/python"
     modules = sorted(f"assent.{file.stem}" for file in library.glob("assent/[a-z]*.py"))
-    run(tools / "pdoc", "--no-show-source", "--output-directory", out, "assent", *modules, cwd=work,
+    run(tools / "python", HERE / "run_pdoc.py", "--no-show-source", "--output-directory", out, "assent", *modules, cwd=work,
         env={"PYTHONPATH": str(library), "PYTHONDONTWRITEBYTECODE": "1"})
 
 

@@ -44,6 +44,8 @@ def indent_lists(lines: list[str]) -> Iterator[str]:
             while indent < columns[-1]:
                 columns.pop()
             item = ITEM.match(line) if indent < columns[-1] + 4 else None
+            if previous and not was_in_list and re.match(r" *(?!1\.)\d", line):
+                item = None  # a wrapped sentence, since only the number 1 may interrupt a paragraph
             if item and previous and (has_blocks or not was_in_list):
                 yield ""
             has_blocks = not item and (has_blocks or not previous or bool(FENCE.match(line)))

@@ -43,6 +43,7 @@ def check_lists() -> None:
     written = ["Text:", "1. a", "   - b", "     c", "", "   ```", "   - d", "   ```", "2. e"]
     assert list(indent_lists(written)) == [
         "Text:", "", "1. a", "    - b", "        c", "", "    ```", "    - d", "    ```", "", "2. e"]
+    assert list(indent_lists(["It has the state", "4. Go on."])) == ["It has the state", "4. Go on."]
 
 
 if __name__ == "__main__":

@@ -22,6 +22,7 @@ const MISPLACED_HAND_OVER = "takeSteps needs the tx of transaction() or a consum
 /** Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`. `fields` lists those of `V`. */
 export type Signal<V, Tx = unknown, Input = unknown> = SignalSettings<V, Tx, Input> & FieldsOption<"fields", V>;
 
+/** @inline */
 interface SignalSettings<V, Tx, Input> {
   /** Undoes the signal, once, if the process is undone or does not use it. */
   undo?: (tx: Tx, input: Input, value: V) => Promise<unknown>;
