@@ -58,7 +58,8 @@ def page(title: str, introduction: str, body: str) -> str:
 
 
 def options(assentd: str) -> str:
-    return page("Server options", "The options of `assentd`. [Configuration](../operate/nodes.md#configuration) explains how to set them.",
+    return page("Server options",
+                "The options of `assentd`. [Configuration](../operate/nodes.md#configuration) explains how to set them.",
                 output(assentd, "manual").replace("<", "&lt;"))
 
 

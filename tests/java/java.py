@@ -4,7 +4,7 @@
     java.py BUILD CACHE install                   builds the libraries if they have changed, as every other part does first
     java.py BUILD CACHE tutorial                  follows the two tutorials of docs/modes/xa.md, and the quickstart
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
-    java.py BUILD CACHE brokers [ORDERS]          follows the saga of docs/modes/sagas.md, and kills its parts; see chain/orders.py
+    java.py BUILD CACHE brokers [ORDERS]          follows docs/modes/sagas.md, and kills its parts; see chain/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE fixture [CLASS...]        runs those of @AssentTest, in fixture/src/ and in the example project
