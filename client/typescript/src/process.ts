@@ -19,14 +19,18 @@ import type { Run } from "./run.js";
 const MAX_ID_BYTES = 120;
 const MISPLACED_HAND_OVER = "takeSteps needs the tx of transaction() or a consumer, and not that of a step or a call";
 
-/** Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`. `fields` lists those of `V`. */
+/**
+ * Declares a signal whose value has the type `V`. Without an undo, write `{} as Signal<V>`.
+ *
+ * - `undo(tx, input, value)` undoes the signal, once, if the process is undone or does not use it.
+ * - `harmless` declares that nothing is lost if the signal is not used, as with an approval. An unused signal with
+ *   neither is flagged.
+ * - `fields` lists the fields of `V`.
+ */
 export type Signal<V, Tx = unknown, Input = unknown> = SignalSettings<V, Tx, Input> & FieldsOption<"fields", V>;
 
-/** @inline */
 interface SignalSettings<V, Tx, Input> {
-  /** Undoes the signal, once, if the process is undone or does not use it. */
   undo?: (tx: Tx, input: Input, value: V) => Promise<unknown>;
-  /** Declares that nothing is lost if it is not used, as with an approval. Otherwise that needs an undo, or is flagged. */
   harmless?: boolean;
 }
 
