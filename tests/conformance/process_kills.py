@@ -120,6 +120,10 @@ def check_process_fault(pairs, points, cause, repair):
         for process in stopped:
             until(lambda process=process: not process.open_requests, "the process's requests end")
             expire_calls(process.shop, process.id)
+            # During a long restart, three attempts may have been compensated.  The next would come after an hour.
+            world = process.shop.world
+            world.cluster.send("POST", f"/api/v1/transaction/{process.id}/retry", {"by": "ann", "reason": "repaired"},
+                               world.namespace)
             process.pay()
         for process in stopped:
             process.check_end()

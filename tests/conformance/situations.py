@@ -618,7 +618,8 @@ def old_guard_rows_are_pruned_after_a_restart(shop, _, id):
                  "insert into assent_branch (xid, branch, state, token, create_time, update_time) values " +
                  ", ".join(f"('{id}', '{branch}', {state}, {token}, {time}, {time})"
                            for branch, (state, token, time) in rows.items()))
-    if is_postgresql := has_postgresql(shop):  # its clock seems a day behind the service's
+    # The database's clock seems a day behind the service's.  A pooler's sessions would keep their search path.
+    if is_behind := has_postgresql(shop) and not shop.world.pooler_port:
         shop.execute("create function public.now() returns timestamptz return pg_catalog.now() - interval '1' day; "
                      f"alter database {shop.name} set search_path = public, pg_catalog")
     shop.revive()
@@ -628,7 +629,7 @@ def old_guard_rows_are_pruned_after_a_restart(shop, _, id):
 
     until(lambda: not {"old", "consumer:month"} & set(list_branches()), "the old rows are deleted")
     check(list_branches(), ["consumer:forever", "consumer:year", "recent", "unfinished"])
-    if is_postgresql:
+    if is_behind:
         needed_days = shop.execute("select round((extract(epoch from now()) - token) / 86400) from assent_branch "
                                    "where branch like 'cluster %'; drop function public.now()")
         check(needed_days, "30")
