@@ -240,9 +240,11 @@ def code_that_does_not_fit_stops_a_process_and_loses_nothing(shop, _):
         check_process(shop, id, "COMMITTED", ["done:first", "done:second", "card"], ["call:first", "call:second"])
 
 
-@add_to(ALONE)
+@add_to(ALONE, is_exclusive=True)
 def the_message_of_a_step_leaves_when_its_call_commits(shop, id):
-    """All have the same key, so the last one shows that those of the refused call have not left."""
+    """All have the same key, so the last one shows that those of the refused call have not left.
+
+    Another service's message of that key would make the compensation's leave."""
     def list_events(name):
         return [request.json()["event"] for request, _ in outside.find(f"/{name}/{id}")]
 
