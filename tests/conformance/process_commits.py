@@ -175,7 +175,8 @@ def a_wait_for_any_of_several_signals_takes_the_oldest(shop, id):
 def a_wait_for_one_or_any_of_several_signals_ends_at_a_date(shop, id):
     date_ms = time.time_ns() // 1_000_000 + 1000
     start_process(shop, id, wait("paid", untilMs=date_ms, catch=True),
-                  wait_any("paid", "nudge", untilMs=date_ms + 300, catch=True), wait_any("paid", "nudge", timeoutMs=1, catch=True))
+                  wait_any("paid", "nudge", untilMs=date_ms + 300, catch=True),
+                  wait_any("paid", "nudge", timeoutMs=1, catch=True))
     view = check_process(shop, id, "COMMITTED", ["timeout"] * 3)
     assert view["journal"][0]["atMs"] >= date_ms and view["journal"][1]["atMs"] >= date_ms + 300, view
     check({advance["wait"].get("untilMs") for advance in list_advances(shop, id) if advance.get("wait")},
