@@ -15,6 +15,8 @@ import (
 
 const maxQueryHeaderBytes = 4 << 10
 
+var safeMethods = []string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}
+
 var errNoKey = errors.New("assent: set ASSENT_PROPAGATION_KEY, which signs the requests to other services")
 
 // Invitation is a request to another service within a transaction. Only the authors of transports need it.
@@ -54,7 +56,6 @@ func (c *Client) Invite(ctx context.Context, method, target string) (_ *Invitati
 	} else if len(c.config.Keys) == 0 {
 		return nil, suggestFixture(errNoKey)
 	}
-	safeMethods := []string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}
 	i := &Invitation{t: t, isSafe: slices.Contains(safeMethods, method)}
 	known := t.update(func(p *progress) {
 		if err = p.beginWork(); err == nil {
@@ -167,6 +168,9 @@ func (t *transaction) readResponse(id string, isSafe bool, status int, header ht
 	t.update(func(p *progress) {
 		p.mayHaveBegun, p.isHeuristic = p.mayHaveBegun || !hasLeftNothing, p.isHeuristic || isHeuristic
 		p.needsClaims = p.needsClaims || (hasLeftNothing && !isSafe)
+		if p.needsClaims && t.isSafeRequest { // so this service makes the claims, which begin the transaction
+			p.mayHaveBegun = true
+		}
 		if !hasLeftNothing {
 			p.needsDecision, p.needsDelegation = true, p.needsDelegation || !t.isConfirmedBy(r.announced)
 		}

@@ -86,9 +86,10 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 	if parts == nil || len(parts[3]) > maxParentBytes {
 		return nil, &Refusal{http.StatusBadRequest, "the header Assent-Transaction is malformed"}
 	}
-	if !slices.ContainsFunc(lines, func(line requestLine) bool {
+	signed := slices.IndexFunc(lines, func(line requestLine) bool {
 		return c.findKey(parts[6], func(key string) string { return signRequest(key, parts[1], line.method, line.target) }) != ""
-	}) {
+	})
+	if signed < 0 {
 		return nil, &Refusal{http.StatusForbidden, "the signature of Assent-Transaction does not match: " +
 			"check ASSENT_PROPAGATION_KEY, and that no proxy rewrites the path"}
 	}
@@ -107,6 +108,7 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 	if refusal := c.readAnnouncement(t); refusal != nil {
 		return nil, refusal
 	}
+	t.isSafeRequest = slices.Contains(safeMethods, lines[signed].method)
 	t.claims = t.requestID + "." + drawHex(8)
 	if earlier := strings.Join(header.Values(claimsHeader), ","); claimsPattern.MatchString(earlier) {
 		t.claims = earlier + "," + t.claims
@@ -209,6 +211,6 @@ func (j *JoinedRequest) readForwarded(status int, header http.Header) {
 	if !isOurs && (header.Get(begunHeader) == "" || t.read().requests > 0) {
 		return
 	}
-	failure := t.readResponse(t.requestID, false, status, header)
+	failure := t.readResponse(t.requestID, t.isSafeRequest, status, header)
 	t.update(func(p *progress) { p.fail(failure) })
 }

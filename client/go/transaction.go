@@ -21,6 +21,7 @@ type transaction struct {
 	cluster           cluster
 	xid               string
 	requestID         string // of a joined request
+	isSafeRequest     bool   // the joined request has a safe method, so its caller may not claim it
 	labels            labels
 	isDecidedByCaller bool
 	monitor           *Monitor      // of a caller
