@@ -61,7 +61,7 @@ func (e *envelope) judge() (verdict, json.RawMessage, error) {
 		e.Error.isFinal = true
 		return settled, nil, e.Error
 	default:
-		e.Error.isFinal = e.Error.Code != "NAMESPACE_MOVED" // until the endpoints are corrected
+		e.Error.isFinal = e.Error.Code != movedCode // until the client follows, or its endpoints are corrected
 		return rejected, nil, e.Error
 	}
 }
@@ -79,24 +79,31 @@ func (c *Client) readIdentity(ctx context.Context, node string) string {
 	return strings.TrimPrefix(response.Header.Get(clusterHeader), "unknown")
 }
 
-func (c *Client) askIdentity(ctx context.Context) (identity string, err error) {
-	if c.config.ClusterIdentity != "" {
-		return c.config.ClusterIdentity, nil
+// readIdentities gives one value for each node, which is empty unless that states its identity.
+func (c *Client) readIdentities(ctx context.Context, nodes []string) <-chan string {
+	found := make(chan string, len(nodes))
+	for _, node := range nodes {
+		go func() { found <- c.readIdentity(ctx, node) }()
 	}
-	if len(c.nodes) == 0 {
+	return found
+}
+
+func (c *Client) findIdentity(ctx context.Context, here *site) (string, error) {
+	return here.identity.get(ctx, func(ctx context.Context) (string, error) { return c.askIdentity(ctx, here) })
+}
+
+func (c *Client) askIdentity(ctx context.Context, here *site) (identity string, err error) {
+	if len(here.nodes) == 0 {
 		return "", suggestFixture(errNoNode)
 	}
 	limit := attemptTimeout
-	if c.outage.isDown() {
+	if here.outage.isDown() {
 		limit = outageAttemptTimeout
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	found := make(chan string, len(c.nodes))
-	for _, node := range c.nodes {
-		go func() { found <- c.readIdentity(limited, node) }()
-	}
-	for range c.nodes {
+	found := c.readIdentities(limited, here.nodes)
+	for range here.nodes {
 		switch theirs := <-found; {
 		case theirs != "" && identity == "":
 			identity = theirs
@@ -108,17 +115,17 @@ func (c *Client) askIdentity(ctx context.Context) (identity string, err error) {
 	if identity != "" {
 		return identity, nil
 	}
-	for _, node := range c.nodes {
+	for _, node := range here.nodes {
 		if ctx.Err() == nil {
-			c.outage.noteFailure(node, c.nodes)
+			here.outage.noteFailure(node, here.nodes)
 		}
 	}
-	return "", suggestFixture(&Error{Code: "UNREACHABLE", Message: "no node responds at " + strings.Join(c.nodes, ", "), Retryable: true})
+	return "", suggestFixture(&Error{Code: "UNREACHABLE", Message: "no node responds at " + strings.Join(here.nodes, ", "), Retryable: true})
 }
 
 // attempt sends a request to the node of that turn. The generation is nil unless an earlier attempt may have run.
-func (c *Client) attempt(ctx context.Context, r *encodedRequest, turn uint32, generation *string, limit time.Duration) attemptResult {
-	identity, err := c.identity.get(ctx, c.askIdentity)
+func (c *Client) attempt(ctx context.Context, here *site, r *encodedRequest, turn uint32, generation *string, limit time.Duration) attemptResult {
+	identity, err := c.findIdentity(ctx, here)
 	if hasCode(err, "FOREIGN") {
 		return attemptResult{verdict: rejected, err: err}
 	} else if err != nil {
@@ -128,27 +135,27 @@ func (c *Client) attempt(ctx context.Context, r *encodedRequest, turn uint32, ge
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	limited = httptrace.WithClientTrace(limited, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }})
-	node := c.nodes[turn%uint32(len(c.nodes))]
+	node := here.nodes[turn%uint32(len(here.nodes))]
 	request, err := http.NewRequestWithContext(limited, r.method, node+"/api/v1"+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return attemptResult{verdict: rejected, err: err}
 	}
 	request.GetBody = nil // with it, net/http would repeat the request after a broken connection
 	c.setHeaders(request.Header, r, identity, generation)
-	result, hasResponded := c.exchange(request)
+	result, hasResponded := c.exchange(here, request)
 	result.turn, result.isRepeated = turn, connections.Load() > 1
 	if connections.Load() == 0 && result.err != nil {
 		result.verdict, result.err = notRun, &Error{Code: "UNREACHABLE", Message: result.err.Error(), Retryable: true}
 	}
 	if hasResponded && !hasCode(result.err, "NO_LEADER") {
-		c.outage.noteResponse()
+		here.outage.noteResponse()
 	} else if ctx.Err() == nil {
-		c.outage.noteFailure(node, c.nodes)
+		here.outage.noteFailure(node, here.nodes)
 	}
 	if result.verdict == settled || result.verdict == rejected {
-		c.current.Store(turn)
+		here.current.Store(turn)
 	} else if !errors.Is(ctx.Err(), context.Canceled) {
-		c.current.CompareAndSwap(turn, turn+1)
+		here.current.CompareAndSwap(turn, turn+1)
 	}
 	return result
 }
@@ -171,14 +178,14 @@ func (c *Client) setHeaders(header http.Header, r *encodedRequest, identity stri
 	}
 }
 
-func (c *Client) exchange(request *http.Request) (result attemptResult, hasResponded bool) {
+func (c *Client) exchange(here *site, request *http.Request) (result attemptResult, hasResponded bool) {
 	response, err := c.http.RoundTrip(request)
 	if err != nil {
 		return attemptResult{verdict: mayHaveRun, err: err}, false
 	}
 	defer response.Body.Close()
 	if generation := response.Header.Get(generationHeader); generation != "" && response.StatusCode == http.StatusOK {
-		c.generation.Store(&generation)
+		here.generation.Store(&generation)
 	}
 	var parsed envelope
 	if text, err := io.ReadAll(response.Body); err != nil || json.Unmarshal(text, &parsed) != nil {

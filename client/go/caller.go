@@ -90,7 +90,7 @@ func (s *Service[Tx]) makeCaller(ctx context.Context, options callerOptions) *ca
 		t.deadline = time.Now().Add(*options.timeout)
 	}
 	c := &caller[Tx]{transaction: t, service: s, key: rowKey{t.xid, "caller-" + drawHex(8)}}
-	if table := s.guardTable.value.Load(); table != nil && s.isReachable.Load() && s.canDecide() {
+	if table := s.guardTable.value.Load(); table != nil && s.site.Load().reachesService.Load() && s.canDecide() {
 		c.table = *table
 		t.announcement = c.describeQuery()
 	}
@@ -239,7 +239,7 @@ func (c *caller[Tx]) commit(ctx context.Context) error {
 			return c.rollBack(ctx, err)
 		}
 	}
-	if known.needsDecision && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
+	if known.needsDecision && s.site.Load().clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
 		s.background.start(func() { _, _ = s.recordCluster(s.life) }) // the next order and the pruning try again
 	}
 	if !known.hasBegun || c.isCall || c.isHandedOver {

@@ -48,18 +48,22 @@ type encodedRequest struct {
 	wait         time.Duration
 	isUrgent     bool
 	end          time.Time // of its last attempt
-	generation   *string   // the last one that a response had before its first attempt
+	site         *site     // where it is repeated, until that cluster refuses it
+	generation   *string   // the last one that a response of the site had before its first attempt
 }
 
-// Client sends requests to the nodes of one cluster. Goroutines may share it.
+// bind chooses the cluster of the next attempts. A request without a key may also run in a restored one.
+func (r *encodedRequest) bind(here *site) {
+	if r.site = here; r.key != "" {
+		r.generation = here.generation.Load()
+	}
+}
+
+// Client sends requests to the nodes of the cluster that has its namespace. Goroutines may share it.
 type Client struct {
-	config     Config
-	nodes      []string
-	http       *http.Transport // follows no redirects
-	current    atomic.Uint32   // counts the changes of the node
-	identity   cached[string]
-	generation atomic.Pointer[string]
-	outage     outage
+	config Config
+	http   *http.Transport // follows no redirects
+	site   atomic.Pointer[site]
 
 	queue      queue
 	background activity
@@ -80,7 +84,8 @@ func NewClient(config Config) (*Client, error) {
 		return nil, err
 	}
 	transport := &http.Transport{TLSClientConfig: config.TLS, MaxIdleConnsPerHost: 64, IdleConnTimeout: 5 * time.Second, DisableCompression: true}
-	c := &Client{config: config, nodes: nodes, http: transport}
+	c := &Client{config: config, http: transport}
+	c.site.Store(newSite(nodes, config.ClusterIdentity))
 	c.beginLife()
 	return c, nil
 }
@@ -113,14 +118,16 @@ func (c *Client) Do(ctx context.Context, method, path string, body, data any) er
 }
 
 func (c *Client) encode(ctx context.Context, r request) (encoded *encodedRequest, err error) {
-	if len(c.nodes) == 0 {
+	here := c.site.Load()
+	if len(here.nodes) == 0 {
 		return nil, suggestFixture(errNoNode)
 	}
 	encoded = &encodedRequest{method: r.method, path: r.path, trace: c.readTrace(ctx), wait: r.wait, isUrgent: r.isUrgent,
 		end: time.Now().Add(requestTimeout + r.wait)}
 	if r.method != http.MethodGet && r.path != concludePath {
-		encoded.key, encoded.generation = drawHex(16), c.generation.Load()
+		encoded.key = drawHex(16)
 	}
+	encoded.bind(here)
 	if r.wait > 0 {
 		encoded.path += fmt.Sprintf("?waitMs=%d", r.wait.Milliseconds())
 	}
@@ -137,8 +144,8 @@ func (c *Client) send(ctx context.Context, r request) error {
 	}
 	var first attemptResult
 	quickTries := 0
-	if r.isUrgent && c.outage.isDown() {
-		first, quickTries = c.attempt(ctx, encoded, c.current.Load(), nil, outageAttemptTimeout), len(c.nodes)-1
+	if here := encoded.site; r.isUrgent && here.outage.isDown() {
+		first, quickTries = c.attempt(ctx, here, encoded, here.current.Load(), nil, outageAttemptTimeout), len(here.nodes)-1
 	} else if r.isShared && len(encoded.body) <= maxSharedBytes {
 		first = c.share(ctx, encoded)
 	} else {
@@ -154,33 +161,44 @@ func (c *Client) send(ctx context.Context, r request) error {
 }
 
 func (c *Client) attemptFirst(ctx context.Context, r *encodedRequest) attemptResult {
-	return c.attempt(ctx, r, c.current.Load(), nil, attemptTimeout+r.wait)
+	here := c.site.Load()
+	return c.attempt(ctx, here, r, here.current.Load(), nil, attemptTimeout+r.wait)
 }
 
 // repeat makes the attempts after the first. While the cluster is down, an urgent request gets only quickTries.
 func (c *Client) repeat(ctx context.Context, r *encodedRequest, last attemptResult, quickTries int) (json.RawMessage, error) {
 	var generation *string
-	isInDoubt := false
+	isInDoubt, moves := false, 0
 	for pause := time.Millisecond; last.verdict != settled; pause = min(2*pause, maxPause) {
 		if (last.verdict == mayHaveRun || last.isRepeated) && r.method != http.MethodGet {
 			isInDoubt, generation = true, r.generation
 		}
+		if hasCode(last.err, movedCode) && moves < maxMoves {
+			var hasFollowed bool
+			if last, hasFollowed = c.follow(ctx, r.site, last, r.end); hasFollowed {
+				moves++
+			}
+			if target := c.site.Load(); target != r.site { // it has the source's stored responses
+				generation = nil
+				r.bind(target)
+			}
+		}
 		if r.isUrgent {
-			pause = max(c.outage.limitPause(pause), time.Millisecond)
+			pause = max(r.site.outage.limitPause(pause), time.Millisecond)
 		}
 		limit := min(attemptTimeout+r.wait, time.Until(r.end)-pause)
 		mayRepeat := last.verdict != rejected && limit > 0 && ctx.Err() == nil
-		if mayRepeat && !(r.isUrgent && c.outage.isDown()) {
+		if mayRepeat && !(r.isUrgent && r.site.outage.isDown()) {
 			mayRepeat = sleep(ctx, pause)
 		}
-		if r.isUrgent && c.outage.isDown() {
+		if r.isUrgent && r.site.outage.isDown() {
 			mayRepeat, limit = mayRepeat && quickTries > 0, outageAttemptTimeout
 			quickTries--
 		}
 		if !mayRepeat {
 			return nil, explainFailure(ctx, last, isInDoubt)
 		}
-		last = c.attempt(ctx, r, last.turn+1, generation, limit)
+		last = c.attempt(ctx, r.site, r, last.turn+1, generation, limit)
 	}
 	return last.data, last.err
 }

@@ -162,7 +162,7 @@ func TestAStepTriesEachNodeOnceWhileTheClusterIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client.outage.begins = time.Now()
+	client.site.Load().outage.begins = time.Now()
 	err = client.send(context.Background(), request{method: http.MethodPost, path: stepPath, body: fields{}, isUrgent: true, isShared: true})
 	if !hasCode(err, "NO_LEADER") || attempts.Load() != 2 {
 		t.Error(attempts.Load(), err)
@@ -227,7 +227,7 @@ func TestAStatusDoesNotWaitWhileTheClusterIsDown(t *testing.T) {
 		queries <- r.URL.RawQuery
 		refuseWith(503, "NO_LEADER")(w, r)
 	})}})
-	client.outage.begins = time.Now()
+	client.site.Load().outage.begins = time.Now()
 	if err := client.awaitProcess(t.Context(), "order-7", time.Minute, nil); !hasCode(err, "NO_LEADER") || len(queries) != 1 || <-queries != "" {
 		t.Error(len(queries), err)
 	}

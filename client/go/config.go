@@ -59,9 +59,9 @@ func setFromEnvironment(field *string, names ...string) {
 	}
 }
 
-func readList(name string) []string {
+func splitList(text string) []string {
 	var items []string
-	for item := range strings.SplitSeq(os.Getenv(name), ",") {
+	for item := range strings.SplitSeq(text, ",") {
 		if item = strings.TrimSpace(item); item != "" {
 			items = append(items, item)
 		}
@@ -77,10 +77,10 @@ func (c Config) complete() (Config, error) {
 	setFromEnvironment(&c.URL, "ASSENT_SERVICE_URL")
 	c.URL = strings.TrimRight(c.URL, "/")
 	if c.Endpoints == nil {
-		c.Endpoints = readList("ASSENT_ENDPOINTS")
+		c.Endpoints = splitList(os.Getenv("ASSENT_ENDPOINTS"))
 	}
 	if c.Keys == nil {
-		c.Keys = readList("ASSENT_PROPAGATION_KEY")
+		c.Keys = splitList(os.Getenv("ASSENT_PROPAGATION_KEY"))
 	}
 	if c.InjectTrace == nil {
 		c.InjectTrace = injectTrace

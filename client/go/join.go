@@ -93,14 +93,14 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 		return nil, &Refusal{http.StatusForbidden, "the signature of Assent-Transaction does not match: " +
 			"check ASSENT_PROPAGATION_KEY, and that no proxy rewrites the path"}
 	}
-	if theirs := header.Get(clusterHeader); theirs != "" {
-		if ours, err := c.identity.get(ctx, c.askIdentity); err == nil && ours != theirs {
-			return nil, &Refusal{http.StatusConflict, "the caller uses another cluster than this service's " + ours}
-		}
-	}
 	xid, err := url.PathUnescape(parts[3])
 	if err != nil {
 		return nil, &Refusal{http.StatusBadRequest, "the parent in Assent-Transaction is not percent-encoded"}
+	}
+	if theirs := header.Get(clusterHeader); theirs != "" {
+		if refusal := c.checkCluster(ctx, theirs, xid); refusal != nil {
+			return nil, refusal
+		}
 	}
 	form, _ := url.ParseQuery(header.Get(beginHeader))
 	t := &transaction{cluster: c, xid: xid, requestID: parts[2], isDecidedByCaller: header.Get(deciderHeader) == "caller",
@@ -120,6 +120,18 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 	j := &JoinedRequest{t: t, invitation: invitation}
 	j.Context = context.WithValue(context.WithValue(ctx, transactionKey{}, t), joinKey{}, j)
 	return j, nil
+}
+
+// checkCluster refuses a caller of another cluster.
+func (c *Client) checkCluster(ctx context.Context, theirs, xid string) *Refusal {
+	if ours, err := c.findIdentity(ctx, c.site.Load()); err != nil || ours == theirs {
+		return nil
+	}
+	_, _ = c.Status(ctx, xid, 0) // the namespace may have moved, and any request follows it
+	if ours, _ := c.findIdentity(ctx, c.site.Load()); ours != theirs {
+		return &Refusal{http.StatusConflict, "the caller uses another cluster than this service's " + ours}
+	}
+	return nil
 }
 
 // findKey returns the propagation key with which sign gives that hash, or "".

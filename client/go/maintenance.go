@@ -30,15 +30,30 @@ func (s *Service[Tx]) nameService() string {
 	return signLines(s.config.Application, first, s.config.URL)[:16]
 }
 
+// probeEachCluster goes on after a move of the namespace, because the callers then delegate, which hastens the probe.
+func (s *Service[Tx]) probeEachCluster(ctx context.Context) {
+	for {
+		if !s.site.Load().reachesService.Load() {
+			s.probeURL(ctx)
+		}
+		select {
+		case <-s.probeNow:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // probeURL finds out whether the cluster reaches this service, so that callers may announce their queries. It also
 // reports a wrong URL long before a callback needs it.
 func (s *Service[Tx]) probeURL(ctx context.Context) {
 	reportTime, isReported := time.Now().Add(maxProbePause), false
 	for pause := firstProbePause; s.config.URL != ""; pause = min(2*pause, maxProbePause) {
+		here := s.site.Load()
 		var probe struct{ Service, Error string }
 		err := s.Do(ctx, http.MethodPost, "/service/probe", fields{"url": s.config.URL}, &probe)
 		if err == nil && probe.Service == s.nameService() {
-			s.isReachable.Store(true)
+			here.reachesService.Store(true)
 			return
 		}
 		if err == nil && !isReported && time.Now().After(reportTime) {
@@ -68,8 +83,9 @@ func (s *Service[Tx]) hastenProbe() {
 // recordCluster makes sure that the table has this cluster's row, whose token stops other clusters from pruning
 // the rows that it needs.
 func (s *Service[Tx]) recordCluster(ctx context.Context) (rowKey, error) {
-	return s.clusterRow.get(ctx, func(ctx context.Context) (rowKey, error) {
-		identity, err := s.identity.get(ctx, s.askIdentity)
+	here := s.site.Load()
+	return here.clusterRow.get(ctx, func(ctx context.Context) (rowKey, error) {
+		identity, err := s.findIdentity(ctx, here)
 		if err != nil {
 			return rowKey{}, err
 		}

@@ -19,15 +19,14 @@ func (s *Service[Tx]) openForTest() hook.Service {
 
 // redirect also works for a service that the application has created long before the test.
 func (s *Service[Tx]) redirect(target hook.Target) (restore func()) {
-	config, nodes, earlier := s.config, s.nodes, s.test
+	config, earlier := s.config, s.test
 	changed := Config{Endpoints: target.Endpoints, Keys: []string{target.Key}, URL: target.URL, Resource: target.Resource,
 		Application: config.Application, InjectTrace: config.InjectTrace, Logger: config.Logger}
-	changedNodes, _ := changed.listNodes() // the fixture has reached them
-	s.reconfigure(changed, changedNodes, &target)
-	return func() { s.reconfigure(config, nodes, earlier) }
+	s.reconfigure(changed, &target)
+	return func() { s.reconfigure(config, earlier) }
 }
 
-func (s *Service[Tx]) reconfigure(config Config, nodes []string, target *hook.Target) {
+func (s *Service[Tx]) reconfigure(config Config, target *hook.Target) {
 	s.stop()
 	s.activity.wait()
 	s.flush()
@@ -35,16 +34,14 @@ func (s *Service[Tx]) reconfigure(config Config, nodes []string, target *hook.Ta
 	s.background.wait()
 	s.http.CloseIdleConnections()
 	s.beginLife()
-	s.config, s.nodes, s.test = config, nodes, target
-	s.identity.forget()
-	s.generation.Store(nil)
-	s.outage.noteResponse()
+	s.config, s.test = config, target
+	nodes, _ := config.listNodes() // NewClient or the fixture has accepted them
+	s.site.Store(newSite(nodes, config.ClusterIdentity))
 	s.guardTable.forget() // the test may have a new schema
 	s.nextLocateMs.Store(0)
-	s.clusterRow.forget()
 	s.table.forget()
 	s.getRunSlots = sync.OnceValue(s.makeRunSlots) // a channel must stay within its bubble of testing/synctest
-	s.isReachable.Store(target != nil && len(nodes) > 0)
+	s.site.Load().reachesService.Store(target != nil && len(nodes) > 0)
 	if s.isRecording() {
 		s.table.value.Store(&outboxTable{target.RecordingTable, "recorded-"})
 	}

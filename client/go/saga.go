@@ -82,8 +82,8 @@ func (c *Client) Status(ctx context.Context, xid string, wait time.Duration) (st
 // readStatus fails quickly in an outage. It then first asks without waiting, since a wait would outlast the short attempt.
 func (c *Client) readStatus(ctx context.Context, path string, wait time.Duration, data any) error {
 	r := request{method: http.MethodGet, path: path, data: data, isUrgent: true}
-	if wait > 0 && c.outage.isDown() {
-		if err := c.send(ctx, r); err != nil && c.outage.isDown() {
+	if outage := &c.site.Load().outage; wait > 0 && outage.isDown() {
+		if err := c.send(ctx, r); err != nil && outage.isDown() {
 			return err
 		}
 	}

@@ -26,10 +26,8 @@ type Service[Tx any] struct {
 
 	guardTable   cached[guardTable]
 	nextLocateMs atomic.Int64
-	clusterRow   cached[rowKey]
 	table        cached[outboxTable]
 	isNotifying  atomic.Bool
-	isReachable  atomic.Bool   // the probe has succeeded
 	probeNow     chan struct{} // cuts the probe's pause short
 
 	activity  activity // transactions, steps and callbacks
@@ -48,8 +46,8 @@ func NewService[Tx any](db Database[Tx], config Config) (*Service[Tx], error) {
 	s := &Service[Tx]{Client: client, db: db, steps: map[string]*step[Tx]{}, processes: map[string]*process[Tx]{},
 		probeNow: make(chan struct{}, 1), stop: stop}
 	s.getRunSlots = sync.OnceValue(s.makeRunSlots) // the application may still limit its pool
-	if len(client.nodes) > 0 {
-		s.background.start(func() { s.probeURL(ctx) })
+	if len(client.site.Load().nodes) > 0 {
+		s.background.start(func() { s.probeEachCluster(ctx) })
 		s.background.start(func() { s.pruneRegularly(ctx) })
 	}
 	return s, nil
@@ -99,7 +97,7 @@ func (s *Service[Tx]) prepareStep(ctx context.Context) (table guardTable, err er
 	if err = s.checkCallbacks(ctx); err == nil {
 		table, err = s.locate(ctx)
 	}
-	if err == nil && s.clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
+	if err == nil && s.site.Load().clusterRow.value.Load() == nil && ctx.Value(clusterKey{}) == nil {
 		_, err = s.recordCluster(ctx)
 	}
 	return table, err
