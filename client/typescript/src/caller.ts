@@ -163,7 +163,7 @@ export class Caller<Tx> {
     };
     type Delegation = { status: string; hasConfirms?: boolean };
     const delegation = await transaction.request<Delegation>("POST", "/transaction/delegate", body);
-    if (!core.isReachable) core.wakeProbe?.();
+    if (!core.client.nodes.reachesService) core.wakeProbe?.();
     transaction.noteBegin();
     transaction.hasConfirms ||= delegation.hasConfirms === true;
     if (delegation.status !== "PREPARING") throw new Error("the cluster has rolled the transaction back");
@@ -258,7 +258,7 @@ export async function runCaller<Tx, T>(
     throw new RolledBack(error, transaction.xid);
   });
   const key = drawCallerKey(transaction);
-  if (known && core.isReachable && transaction.cluster === core.client)
+  if (known && core.client.nodes.reachesService && transaction.cluster === core.client)
     transaction.announcement = announceQuery(core, key, known);
   return new Caller(core, transaction, key, local, known).allowHandOver().run(work);
 }

@@ -53,8 +53,6 @@ export class Core<Tx> {
   readonly receivers = new Map<string, Receiver<Tx>>();
   /** The application has a `fetch` that joins. */
   callsServices = false;
-  /** The probe has shown that the cluster reaches the service's URL. */
-  isReachable = false;
   /** A test may move the clock, so the age of a signature does not count. */
   hasFixture = false;
   /** Ends the pause before the next probe. */

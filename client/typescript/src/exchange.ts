@@ -4,6 +4,7 @@ import { urlToHttpOptions } from "node:url";
 
 import { clearTimeout, performance, setTimeout } from "./clock.js";
 import type { Settings } from "./config.js";
+import { Once } from "./context.js";
 import { AssentError } from "./errors.js";
 
 const DOWN_AFTER_MS = 5000;
@@ -28,18 +29,29 @@ function parseBody(text: string): Omit<Reply, "status"> {
   }
 }
 
-/** Makes single attempts at the nodes, and notices when all of them fail. */
+/** Makes single attempts at the nodes of one cluster, and notices when all of them fail. */
 export class Nodes {
+  readonly identity = new Once<string>();
+  generation: string | undefined;
+  /** Counts the changes of the node. */
+  turn = 0;
+  /** The probe has shown that the cluster reaches the service's URL. */
+  reachesService = false;
   readonly #options: http.RequestOptions[];
   readonly #agents: Record<string, http.Agent>;
   /** The nodes that have failed since the last response of any, and when that began. */
   readonly #failed = new Set<number>();
   #failingSince = 0;
 
-  constructor(private readonly settings: Settings) {
+  constructor(
+    readonly endpoints: string[],
+    tls: Settings["tls"],
+    /** Empty if the nodes are to be asked for it. */
+    readonly givenIdentity: string,
+  ) {
     const options = { keepAlive: true, timeout: 5000 };
-    this.#agents = { "http:": new http.Agent(options), "https:": new https.Agent({ ...options, ...settings.tls }) };
-    this.#options = settings.endpoints.map((endpoint) => {
+    this.#agents = { "http:": new http.Agent(options), "https:": new https.Agent({ ...options, ...tls }) };
+    this.#options = endpoints.map((endpoint) => {
       const { protocol, hostname, port, path } = urlToHttpOptions(new URL(endpoint));
       return { protocol, hostname, port, path: path === "/" ? "" : path, agent: this.#agents[protocol ?? ""] };
     });
@@ -71,7 +83,7 @@ export class Nodes {
       let isSent = false;
       const fail = ({ message }: Error): void => {
         this.#noteFailure(node);
-        const endpoint = this.settings.endpoints[node];
+        const endpoint = this.endpoints[node];
         reject(isSent ? new InDoubt(message) : new AssentError("UNREACHABLE", `${endpoint}: ${message}`, false));
       };
       request.on("socket", (socket) => {
@@ -93,6 +105,13 @@ export class Nodes {
       });
       request.end(body);
     });
+  }
+
+  async askIdentity(node: number, limitMs: number): Promise<string> {
+    const { headers } = await this.exchange(node, "GET", "/livez", {}, undefined, limitMs);
+    const identity = headers?.["assent-cluster"];
+    if (typeof identity !== "string" || identity === "unknown") throw new Error("the node has no identity yet");
+    return identity;
   }
 
   close(): void {

@@ -1,4 +1,5 @@
 import { performance, sleep } from "./clock.js";
+import { runDetached } from "./context.js";
 import type { Core } from "./core.js";
 import { hasCode } from "./errors.js";
 import { signLines } from "./signature.js";
@@ -27,11 +28,16 @@ export async function probeUrl<Tx>(core: Core<Tx>, signal: AbortSignal): Promise
     core.wakeProbe = (): void => wake.abort();
     if (!signal.aborted) await pause(delayMs, wake.signal);
     if (signal.aborted || url !== core.client.settings.url) return; // a test's fixture replaces the URL
+    const { nodes } = core.client;
     const probe = await core.client
       .request<{ service: string; error: string }>("POST", "/service/probe", { url }, { purpose: "probe" })
       .catch(() => undefined);
-    core.isReachable ||= probe?.service === nameService(core);
-    if (core.isReachable) return;
+    if (probe?.service === nameService(core)) {
+      nodes.reachesService = true;
+      // After a move of the namespace, the callers delegate again, and the first one starts the next probe.
+      core.wakeProbe = (): void => void core.track(runDetached(() => probeUrl(core, signal)));
+      return;
+    }
     if (probe && performance.now() >= reportAt) {
       const problem = probe.error || "another service responds there";
       log(`assent: the cluster cannot reach this service at ${url}, so no step can be undone: ${problem}`);

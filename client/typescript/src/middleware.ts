@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { unescape } from "node:querystring";
 
 import { serveCallback } from "./callback.js";
+import type { Client } from "./client.js";
 import { performance } from "./clock.js";
 import { type Context, contexts, runInContext } from "./context.js";
 import { CALLER_NAME, type Core } from "./core.js";
@@ -52,6 +53,13 @@ function readAnnouncement(keys: string[], xid: string, header: string): Announce
   }
 }
 
+async function checkCluster(client: Client, theirs: string, xid: string): Promise<void> {
+  if (theirs === (await client.readIdentity().catch(() => theirs))) return;
+  await client.readStatus(xid).catch(() => undefined); // the namespace may have moved, and any request follows it
+  if (theirs !== (await client.readIdentity()))
+    throw new Refusal(409, "the caller uses another cluster than this service");
+}
+
 async function joinRequest<Tx>(core: Core<Tx>, request: IncomingMessage): Promise<Transaction> {
   const { headers, method = "" } = request;
   const { url, keys } = core.client.settings;
@@ -76,8 +84,7 @@ async function joinRequest<Tx>(core: Core<Tx>, request: IncomingMessage): Promis
   transaction.deadline = performance.now() + Number(remainingMs);
   transaction.isDecidedByCaller = readHeader(headers, "decided-by") === "caller";
   transaction.labels = new URLSearchParams(readHeader(headers, "begin"));
-  if (theirs && theirs !== (await core.client.readIdentity().catch(() => theirs)))
-    throw new Refusal(409, "the caller uses another cluster than this service");
+  if (theirs) await checkCluster(core.client, theirs, transaction.xid);
   return transaction;
 }
 

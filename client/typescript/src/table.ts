@@ -2,6 +2,7 @@ import type { Client } from "./client.js";
 import { Once } from "./context.js";
 import { type Database, readText } from "./database.js";
 import { describe } from "./errors.js";
+import type { Nodes } from "./exchange.js";
 import { DURABLE, Local, type Proof, type RowKey, STATE, WHERE_KEY } from "./local.js";
 import { drawHex } from "./signature.js";
 
@@ -68,7 +69,7 @@ export function describeCallerRow(
 /** Creates and prunes the table of guard rows. Call its methods outside the pool for steps. */
 export class GuardTable {
   readonly #location = new Once<Location>();
-  readonly #clusterRow = new Once<RowKey>();
+  readonly #clusterRows = new WeakMap<Nodes, Once<RowKey>>();
   readonly #hasResults = new Once<boolean>();
 
   constructor(
@@ -78,6 +79,11 @@ export class GuardTable {
 
   get knownLocation(): Location | undefined {
     return this.#location.value;
+  }
+
+  /** That of the client's present cluster. */
+  get #clusterRow(): Once<RowKey> {
+    return this.#clusterRows.getOrInsertComputed(this.client.nodes, () => new Once());
   }
 
   #findLocation(): Promise<Location | undefined> {

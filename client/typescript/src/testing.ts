@@ -110,8 +110,9 @@ async function attachService(
   core.hasFixture = true;
   cleanup.defer(() => void (core.hasFixture = false));
   const probe = await core.client.request<{ service: string; error: string }>("POST", "/service/probe", { url });
-  core.isReachable = probe.service === nameService(core);
-  if (!core.isReachable) throw new Error(`the node cannot reach ${url}, so set callbackHost: ${probe.error}`);
+  if (probe.service !== nameService(core))
+    throw new Error(`the node cannot reach ${url}, so set callbackHost: ${probe.error}`);
+  core.client.nodes.reachesService = true;
 }
 
 async function openFixture(
