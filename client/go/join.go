@@ -86,20 +86,21 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 	if parts == nil || len(parts[3]) > maxParentBytes {
 		return nil, &Refusal{http.StatusBadRequest, "the header Assent-Transaction is malformed"}
 	}
-	if !slices.ContainsFunc(lines, func(line requestLine) bool {
+	signed := slices.IndexFunc(lines, func(line requestLine) bool {
 		return c.findKey(parts[6], func(key string) string { return signRequest(key, parts[1], line.method, line.target) }) != ""
-	}) {
+	})
+	if signed < 0 {
 		return nil, &Refusal{http.StatusForbidden, "the signature of Assent-Transaction does not match: " +
 			"check ASSENT_PROPAGATION_KEY, and that no proxy rewrites the path"}
-	}
-	if theirs := header.Get(clusterHeader); theirs != "" {
-		if ours, err := c.identity.get(ctx, c.askIdentity); err == nil && ours != theirs {
-			return nil, &Refusal{http.StatusConflict, "the caller uses another cluster than this service's " + ours}
-		}
 	}
 	xid, err := url.PathUnescape(parts[3])
 	if err != nil {
 		return nil, &Refusal{http.StatusBadRequest, "the parent in Assent-Transaction is not percent-encoded"}
+	}
+	if theirs := header.Get(clusterHeader); theirs != "" {
+		if refusal := c.checkCluster(ctx, theirs, xid); refusal != nil {
+			return nil, refusal
+		}
 	}
 	form, _ := url.ParseQuery(header.Get(beginHeader))
 	t := &transaction{cluster: c, xid: xid, requestID: parts[2], isDecidedByCaller: header.Get(deciderHeader) == "caller",
@@ -107,6 +108,7 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 	if refusal := c.readAnnouncement(t); refusal != nil {
 		return nil, refusal
 	}
+	t.isSafeRequest = slices.Contains(safeMethods, lines[signed].method)
 	t.claims = t.requestID + "." + drawHex(8)
 	if earlier := strings.Join(header.Values(claimsHeader), ","); claimsPattern.MatchString(earlier) {
 		t.claims = earlier + "," + t.claims
@@ -118,6 +120,18 @@ func (c *Client) join(ctx context.Context, header http.Header, lines []requestLi
 	j := &JoinedRequest{t: t, invitation: invitation}
 	j.Context = context.WithValue(context.WithValue(ctx, transactionKey{}, t), joinKey{}, j)
 	return j, nil
+}
+
+// checkCluster refuses a caller of another cluster.
+func (c *Client) checkCluster(ctx context.Context, theirs, xid string) *Refusal {
+	if ours, err := c.findIdentity(ctx, c.site.Load()); err != nil || ours == theirs {
+		return nil
+	}
+	_, _ = c.Status(ctx, xid, 0) // the namespace may have moved, and any request follows it
+	if ours, _ := c.findIdentity(ctx, c.site.Load()); ours != theirs {
+		return &Refusal{http.StatusConflict, "the caller uses another cluster than this service's " + ours}
+	}
+	return nil
 }
 
 // findKey returns the propagation key with which sign gives that hash, or "".
@@ -209,6 +223,6 @@ func (j *JoinedRequest) readForwarded(status int, header http.Header) {
 	if !isOurs && (header.Get(begunHeader) == "" || t.read().requests > 0) {
 		return
 	}
-	failure := t.readResponse(t.requestID, false, status, header)
+	failure := t.readResponse(t.requestID, t.isSafeRequest, status, header)
 	t.update(func(p *progress) { p.fail(failure) })
 }
