@@ -40,6 +40,7 @@ import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -905,6 +906,43 @@ class CallerTest {
             requireOutcome(shop, false);
             assertEquals(0, service.readCredit(id));
         }
+    }
+
+    /** Its caller claims a POST, which bars the further requests too, but no GET. */
+    @ParameterizedTest
+    @CsvSource({"GET, POST, 1", "GET, GET, 0", "POST, POST, 0"})
+    void aJoinedLookupClaimsItsOwnPosts(String method, String furtherMethod, int claims) {
+        Instance shop = SHOPS.get(2);
+        Instance service = SHOPS.get(3);
+        shop.run(status -> {
+            shop.insertOrder(id);
+            shop.send(method, service, () -> service.send(furtherMethod, shop, () -> { }));
+        });
+        assertTrue(shop.hasOrder(id));
+        assertEquals(Collections.nCopies(claims, "step 200"),
+                service.toCluster.requests.stream().filter(request -> request.startsWith("step")).toList());
+    }
+
+    @Test
+    void aJoinedLookupFailsIfACopyOfItsPostHasRunAStep() {
+        Instance shop = SHOPS.get(2);
+        Instance service = SHOPS.get(3);
+        AtomicBoolean isFirstCopy = new AtomicBoolean(true);
+        Runnable sendCopy = () -> {
+            ServletRequestAttributes own = (ServletRequestAttributes) RequestContextHolder.currentRequestAttributes();
+            if (isFirstCopy.getAndSet(false)) {
+                assertDoesNotThrow(() -> Gateway.sendCopy(own.getRequest(), shop.url));
+            } else {
+                shop.steps.credit(id, NOTHING);
+            }
+        };
+        assertThrows(HttpServerErrorException.class, () -> shop.run(status -> {
+            shop.insertOrder(id);
+            shop.lookUp(service, () -> { });
+            xid = shop.findXid();
+            shop.lookUp(service, () -> service.call(shop, sendCopy));
+        }));
+        requireOutcome(shop, false);
     }
 
     @Test

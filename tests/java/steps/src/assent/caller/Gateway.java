@@ -62,13 +62,17 @@ final class Gateway implements AutoCloseable {
     /** What an application does that is itself a gateway. The requests of these tests have no body. */
     static void forward(HttpServletRequest request, HttpServletResponse response, String to)
             throws IOException, InterruptedException {
+        HttpResponse<Void> received = sendCopy(request, to);
+        response.setStatus(received.statusCode());
+        copyHeaders(received.headers().map(), response::addHeader);
+    }
+
+    static HttpResponse<Void> sendCopy(HttpServletRequest request, String to) throws IOException, InterruptedException {
         HttpRequest.Builder copy = HttpRequest.newBuilder(URI.create(to + request.getRequestURI()))
                 .method(request.getMethod(), HttpRequest.BodyPublishers.noBody());
         copyHeaders(Collections.list(request.getHeaderNames()).stream()
                 .collect(Collectors.toMap(name -> name, name -> List.of(request.getHeader(name)))), copy::header);
-        HttpResponse<Void> received = HTTP.send(copy.build(), HttpResponse.BodyHandlers.discarding());
-        response.setStatus(received.statusCode());
-        copyHeaders(received.headers().map(), response::addHeader);
+        return HTTP.send(copy.build(), HttpResponse.BodyHandlers.discarding());
     }
 
     private static void copyHeaders(Map<String, List<String>> headers, BiConsumer<String, String> copy) {

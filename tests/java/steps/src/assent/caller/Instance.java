@@ -13,6 +13,7 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ApplicationContextInitializer;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.http.HttpMethod;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.TransactionStatus;
@@ -83,12 +84,17 @@ final class Instance implements AutoCloseable {
 
     /** Runs the work in a request to the other service. */
     void call(Instance other, Runnable work) {
-        context.getBean(RestTemplate.class).postForEntity(other.url + "/run/" + Store.store(work), null, String.class);
+        send("POST", other, work);
     }
 
     /** The same with a GET. */
     void lookUp(Instance other, Runnable work) {
-        context.getBean(RestTemplate.class).getForEntity(other.url + "/run/" + Store.store(work), String.class);
+        send("GET", other, work);
+    }
+
+    void send(String method, Instance other, Runnable work) {
+        context.getBean(RestTemplate.class).exchange(other.url + "/run/" + Store.store(work), HttpMethod.valueOf(method), null,
+                String.class);
     }
 
     void insertOrder(int id) {

@@ -145,7 +145,9 @@ abstract sealed class JoinedRequest permits HttpPropagation.Joined {
                 recordEscape("the handler has ended the request's transaction by itself");
                 throw new JoinException(500, "cannot vote for the commit: the handler has ended the transaction", null);
             }
-            if (!safe) {
+            if (safe) {
+                transaction.cluster().nesting().markSafe();
+            } else {
                 transaction.cluster().nesting().claimRepetition();
             }
             engine.endRequest(true);

@@ -300,8 +300,9 @@ public final class ClusterTransaction {
 
     /** Before its commit or vote: keeps the other copies of those requests from running a step, or throws if one has. */
     public void claimRequests() {
-        if (nesting != null && nesting.formatBegun(children.hasAnyStep()).equals(Registrar.NOT_BEGUN)) {
-            return; // the caller's claim of this request bars them too
+        boolean isIdle = nesting != null && nesting.formatBegun(children.hasAnyStep()).equals(Registrar.NOT_BEGUN);
+        if (isIdle && !(nesting.isSafe() && idleRequests.containsValue(true))) {
+            return; // the caller's claim of this request bars them too, but no caller claims a GET
         }
         boolean claimsLookups = onDemand == null || onDemand.isKnown();
         try {

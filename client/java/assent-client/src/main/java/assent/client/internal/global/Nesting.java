@@ -28,6 +28,7 @@ public final class Nesting {
     /** The cluster's response to the begin, or null before it. */
     private JsonNode begun;
     private String xid;
+    private boolean isSafe;
     private boolean declined;
     private boolean hasParentSteps;
     private boolean mayHaveBegun;
@@ -56,6 +57,15 @@ public final class Nesting {
 
     public JsonNode begun() {
         return begun;
+    }
+
+    /** The request has a method such as GET, so its caller does not claim it if the response shows no work. */
+    public void markSafe() {
+        isSafe = true;
+    }
+
+    boolean isSafe() {
+        return isSafe;
     }
 
     /** The request has done nothing that its rollback leaves, and its response asks the client to send it again. */
