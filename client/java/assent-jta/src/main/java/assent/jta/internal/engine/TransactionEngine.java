@@ -85,6 +85,8 @@ public abstract class TransactionEngine extends Engine
             throw new IllegalStateException(e);
         }
         timers.setRemoveOnCancelPolicy(true);
+        // A timer that becomes the earliest wakes the timers' thread. Without this one, that of each transaction would.
+        timers.scheduleWithFixedDelay(() -> { }, 1, 1, TimeUnit.SECONDS);
         reporter.setKeepAliveTime(1, TimeUnit.MINUTES);
         reporter.allowCoreThreadTimeOut(true);
         recoverer.scheduleWithFixedDelay(() -> resources.values().forEach(recovery::recover),
