@@ -27,16 +27,16 @@ public final class CallerQuery {
     private final String branch;
     private final String url;
     private final JsonNode payload;
-    /** Null unless it has arrived with a request. */
-    private final String received;
+    /** Null until it is needed, unless it has arrived with a request. */
+    private String header;
 
     /** {@code key} is the propagation key from which its own is derived. */
-    CallerQuery(byte[] key, String branch, String url, JsonNode payload, String received) {
+    CallerQuery(byte[] key, String branch, String url, JsonNode payload, String header) {
         this.key = key;
         this.branch = branch;
         this.url = url;
         this.payload = payload;
-        this.received = received;
+        this.header = header;
     }
 
     /** Throws {@code INVALID} for a malformed header, and {@code FORBIDDEN} for a wrong hash. */
@@ -78,14 +78,14 @@ public final class CallerQuery {
         return StepTransactions.deriveKey(key, NAME, branch);
     }
 
-    /** The value of {@code Assent-Query}, or null if that would be too long. */
+    /** The value of {@code Assent-Query}, or null if that would be too long. A query belongs to one {@code xid}. */
     public String formatHeader(String xid) {
-        if (received != null) {
-            return received;
+        if (header == null) {
+            String form = "branch=" + branch + "&url=" + Xids.encode(url) + "&payload=" + Xids.encode(payload.toString());
+            String signed = form + HASH + sign(key, xid, form);
+            header = signed.length() <= HEADER_BYTES_MAX ? signed : null;
         }
-        String form = "branch=" + branch + "&url=" + Xids.encode(url) + "&payload=" + Xids.encode(payload.toString());
-        String header = form + HASH + sign(key, xid, form);
-        return header.length() <= HEADER_BYTES_MAX ? header : null;
+        return header;
     }
 
     /** The fields of a step that announces it. */
