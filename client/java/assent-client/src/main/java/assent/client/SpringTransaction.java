@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.ClassPattern;
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardObserver;
 import assent.client.internal.GuardScope;
@@ -38,13 +39,8 @@ import org.springframework.util.ReflectionUtils;
 /** A {@link LocalTransaction} of the application's transaction manager. This class is loaded only if Spring is present. */
 final class SpringTransaction {
     private static final System.Logger LOG = System.getLogger("assent.client");
-    private static final ClassValue<Boolean> IS_CALLBACK = new ClassValue<>() {
-        @Override
-        protected Boolean computeValue(Class<?> type) {
-            return !type.getName().matches(
-                    "(?:assent\\.(?:client|spring)|org\\.springframework\\.(?:jdbc|orm)|org\\.mybatis)\\..*");
-        }
-    };
+    private static final ClassPattern LIBRARIES =
+            new ClassPattern("(?:assent\\.(?:client|spring)|org\\.springframework\\.(?:jdbc|orm)|org\\.mybatis)\\.");
     private static final String ROLLBACK_ONLY = "the guard's transaction is marked as rollback-only, as after a caught "
             + "exception of a @Transactional method or of the ORM. Such a call is repeated; to decline it, throw Guard.Refusal";
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
@@ -125,7 +121,7 @@ final class SpringTransaction {
     /** Those that run code of the application. */
     private static long countCallbacks() {
         return !TransactionSynchronizationManager.isSynchronizationActive() ? 0 : TransactionSynchronizationManager
-                .getSynchronizations().stream().filter(each -> IS_CALLBACK.get(each.getClass())).count();
+                .getSynchronizations().stream().filter(each -> !LIBRARIES.hasInstance(each)).count();
     }
 
     /** Returns false if no callback would precede the step, or no manager commits the connection. */

@@ -1,5 +1,6 @@
 package assent.spring.web;
 
+import assent.client.internal.ClassPattern;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.util.regex.Pattern;
@@ -21,8 +22,8 @@ import org.springframework.util.ReflectionUtils;
 /** Not part of the API. All that the starter assumes about Spring's private members. It verifies the fields at the start. */
 public final class SpringInternals {
     private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
-    private static final Pattern LIBRARIES =
-            Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
+    private static final ClassPattern LIBRARIES =
+            new ClassPattern("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
     /** In SpEL, a bean, a class or a constructor. With those, a condition may have another value after the commit. */
     private static final Pattern OUTSIDE_STATE = Pattern.compile("@|(?<!&)&(?!&)|\\bT\\s*\\(|\\b(?i:new)\\s");
     private static final String EVENTS = "org.springframework.transaction.event.";
@@ -57,8 +58,7 @@ public final class SpringInternals {
 
         /** Whether it is a listener or a class of the application, and not the resource of a library. */
         boolean isOfApplication(TransactionSynchronization synchronization) {
-            return listener.getDeclaringClass().isInstance(synchronization)
-                    || !LIBRARIES.matcher(synchronization.getClass().getName()).lookingAt();
+            return listener.getDeclaringClass().isInstance(synchronization) || !LIBRARIES.hasInstance(synchronization);
         }
 
         /** Whether the synchronization has work that may run only after a commit. */
@@ -110,8 +110,8 @@ public final class SpringInternals {
 
     /** The event listeners and the synchronizations of the application in the thread's transaction. */
     public static long countCallbacks() {
-        return TransactionSynchronizationManager.getSynchronizations().stream().map(each -> each.getClass().getName())
-                .filter(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt()).count();
+        return TransactionSynchronizationManager.getSynchronizations().stream()
+                .filter(each -> each.getClass().getName().startsWith(EVENTS) || !LIBRARIES.hasInstance(each)).count();
     }
 
     /** The first of these classes that is present, or null. */

@@ -1,6 +1,7 @@
 package assent.jta.internal.engine;
 
 import assent.client.AssentException;
+import assent.client.internal.ClassPattern;
 import assent.client.internal.global.BaseTransaction;
 import assent.client.internal.global.ClusterTransaction;
 import assent.client.internal.jdbc.Jdbc;
@@ -24,7 +25,6 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
-import java.util.regex.Pattern;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import org.apache.geronimo.transaction.manager.NamedXAResource;
@@ -38,8 +38,8 @@ import org.apache.geronimo.transaction.manager.TransactionImpl;
 public final class GlobalTransaction extends BaseTransaction implements Transaction {
     public static final String LEAK = "If code has begun a transaction and not ended it, the later work of that thread is "
             + "lost too, even that of methods which have returned";
-    private static final Pattern LIBRARIES =
-            Pattern.compile("assent\\.(?:jta|spring)\\.|org\\.(?:hibernate|springframework|messaginghub)\\.");
+    private static final ClassPattern LIBRARIES =
+            new ClassPattern("assent\\.(?:jta|spring)\\.|org\\.(?:hibernate|springframework|messaginghub)\\.");
     public final Completion completion;
     private final TransactionImpl delegate;
     /** By session, what repeats a flush that has run within the commit. */
@@ -236,7 +236,7 @@ public final class GlobalTransaction extends BaseTransaction implements Transact
                 isCompleting = true;
                 try {
                     synchronization.beforeCompletion();
-                    if (!flushes.isEmpty() && !LIBRARIES.matcher(synchronization.getClass().getName()).lookingAt()) {
+                    if (!flushes.isEmpty() && !LIBRARIES.hasInstance(synchronization)) {
                         List.copyOf(flushes.values()).forEach(Runnable::run); // it may have changed an entity
                     }
                 } catch (RuntimeException | Error e) { // Geronimo would let an Error pass, and leave the transaction open
