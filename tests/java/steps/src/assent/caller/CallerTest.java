@@ -12,6 +12,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import assent.client.AssentClient;
+import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.Synchronizations;
 import assent.client.internal.global.Engine;
@@ -87,6 +88,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
@@ -347,6 +349,60 @@ class CallerTest {
             return !shop.toCluster.requests.contains("delegate 200");
         });
         shop.reset();
+    }
+
+    /** Without a delegation, the row shares its round trip with the commit. */
+    @Test
+    void aRowThatTravelsWithTheCommitStillDecides() throws IOException {
+        try (Instance shop = new Instance(true, false)) {
+            shop.start();
+            shop.sql.execute("create table seat_held (id int unique deferrable initially deferred, seat int)");
+            shop.sql.execute("create function refuse_seat() returns trigger language plpgsql as 'begin raise ''full''; end'");
+            shop.sql.execute("create constraint trigger refusal after insert on seat_held initially deferred for each row "
+                    + "when (new.seat > 0) execute function refuse_seat()");
+            awaitAnnouncements(shop);
+            orderAnew(shop, () -> { });
+            requireOutcome(shop, true);
+
+            requireRollback(shop, DuplicateKeyException.class, () -> shop.sql.update("insert into seat_held values (1), (1)"));
+            requireRollback(shop, TransactionSystemException.class, () -> shop.sql.update("insert into seat_held values (1, 1)"));
+            requireRollback(shop, DataAccessException.class, () -> ignoreError(shop));
+            requireRollback(shop, AssentException.class, () -> shop.sql.execute("rollback"));
+            requireRollback(shop, AssentException.class, () -> barRow(shop));
+            requireRollback(shop, AssentException.class, () -> {
+                shop.sql.execute("savepoint mark");
+                shop.steps.credit(id, NOTHING);
+                shop.sql.execute("rollback to savepoint mark");
+            });
+            for (Runnable next : List.<Runnable>of(() -> { }, () -> ignoreError(shop))) {
+                assertThrows(OutcomeUnknownException.class, () -> orderAnew(shop, () -> {
+                    shop.sql.execute("commit");
+                    barRow(shop);
+                    next.run();
+                }));
+                assertEquals(List.of(true, "HEURISTIC"), List.of(shop.hasOrder(id), CLIENT.status(xid).outcome()));
+            }
+            assertFalse(shop.toCluster.requests.contains("delegate 200"));
+        }
+    }
+
+    private void orderAnew(Instance shop, Runnable rest) {
+        openCredit();
+        shop.run(status -> {
+            order(shop);
+            rest.run();
+        });
+    }
+
+    private void requireRollback(Instance shop, Class<? extends RuntimeException> error, Runnable rest) {
+        assertThrows(error, () -> orderAnew(shop, rest));
+        requireOutcome(shop, false);
+    }
+
+    /** As the cluster's query does. */
+    private void barRow(Instance shop) {
+        String branch = shop.context.getBean(Engine.class).activeTransaction().cluster().onDemand().query().branch();
+        SHOPS.get(0).sql.update("insert into assent_branch (xid, branch, state, token) values (?, ?, 4, 0)", xid, branch);
     }
 
     @Test

@@ -51,8 +51,12 @@ final class CallerLink implements TransactionSynchronization {
     private List<Runnable> checks;
     /** The number of calls at each savepoint, and with the key {@code this} before the first call. */
     private Map<Object, Integer> callCounts;
-    /** Whether it has written its row, and nothing keeps that from committing. */
+    /** Whether the manager commits through a {@link CommitBarrier}. */
+    private boolean hasBarrier;
+    /** Whether it has written its row or left it to the commit, and nothing keeps that from committing. */
     private boolean mayCommit;
+    /** Whether the row is still to travel with the manager's commit. */
+    private boolean isRowPending;
     /** Whether a synchronization follows the application's, which is to run {@link #pendingEnd}. */
     private boolean hasLastHook;
     private Runnable pendingEnd;
@@ -70,6 +74,10 @@ final class CallerLink implements TransactionSynchronization {
 
     TransactionExecution status() {
         return status;
+    }
+
+    boolean isOpen() {
+        return phase == Phase.OPEN;
     }
 
     boolean isSuspended() {
@@ -118,7 +126,7 @@ final class CallerLink implements TransactionSynchronization {
         if (global == null && BootClasses.HAS_JPA && OutboxEntityManagers.runBeforeCommit(listener.source(), this::decide)) {
             phase = Phase.OPEN;
         }
-        return phase == Phase.OPEN;
+        return isOpen();
     }
 
     private void follow(BaseTransaction transaction) {
@@ -151,7 +159,7 @@ final class CallerLink implements TransactionSynchronization {
     }
 
     private void installBarrier() {
-        new CommitBarrier(connection, global, () -> phase == Phase.OPEN).install(listener.source());
+        hasBarrier |= new CommitBarrier(connection, global, this).install(listener.source());
     }
 
     private void noteWork() {
@@ -226,17 +234,28 @@ final class CallerLink implements TransactionSynchronization {
             commitAtCluster();
             return;
         }
+        boolean delegates = decision.needsDelegation();
         if (row == null && callTable != null) { // without a step or request, there is nothing to prove
             row = CallerRow.insert(connection, callTable, global.toString(), decision.branch(), decision.encodeResult());
+        } else if (!delegates && callTable == null && hasBarrier && row.isInPostgresql() && listener.isLast()) {
+            isRowPending = true;
         } else {
             openRow();
             row.finish(global.countCalls(), decision.encodeResult()); // before the delegation, so a query waits for its lock
         }
-        if (decision.needsDelegation()) {
+        if (delegates) {
             decision.delegate(engine.rows().describeQuery(decision, payload));
             engine.rows().runner().reachability.noteResponse();
         }
         mayCommit = true;
+    }
+
+    /** Runs within the manager's commit, which therefore reports the errors of {@code COMMIT} as it does without steps. */
+    void commitPendingRow() throws SQLException {
+        if (isRowPending) {
+            isRowPending = false;
+            row.finishAndCommit(global.countCalls());
+        }
     }
 
     private void commitAtCluster() {
@@ -322,7 +341,8 @@ final class CallerLink implements TransactionSynchronization {
         LocalDecision ending = takeDecision();
         boolean isConnected = rollBackConnection();
         Proof proof = !mayCommit ? Proof.ROLLED_BACK : isConnected ? row.findProof() : Proof.NONE;
-        boolean hasEscaped = !mayCommit && isConnected && row != null && global.cluster().mayHaveBegun() && row.findEarlyCommit();
+        boolean hasEscaped = proof == Proof.ROLLED_BACK && isConnected && row != null && global.cluster().mayHaveBegun()
+                && row.findEarlyCommit();
         pendingEnd = () -> endAfterFailure(ending, proof, hasEscaped);
         if (!hasLastHook) {
             runPendingEnd();

@@ -33,7 +33,11 @@ record CallerRow(Connection connection, String table, String xid, String branch,
     private static final String SET_CALLS = "pg_catalog.set_config('assent.calls', ?, true)";
     private static final String HAS_CALLS = "coalesce(pg_catalog.current_setting('assent.calls', true), '') = ?";
     private static final String MARKER = "!open";
+    private static final List<String> COMMITTED = List.of("1");
+    private static final List<String> BARRED = List.of("4");
+    private static final String DIVISION_BY_ZERO = "22012";
     private static final String INTEGRITY_VIOLATION = "23";
+    private static final String INVALID_TRANSACTION_STATE = "25";
 
     static CallerRow open(Connection connection, String table, String xid, String branch, int calls) throws SQLException {
         if (connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
@@ -62,9 +66,13 @@ record CallerRow(Connection connection, String table, String xid, String branch,
         return calls == 0 ? "" : String.valueOf(calls);
     }
 
+    boolean isInPostgresql() {
+        return localId != null;
+    }
+
     /** Adds one to the number of calls, which must still be {@code earlier}. */
     void addCall(int earlier) {
-        requireIntact(() -> localId == null
+        requireIntact(() -> !isInPostgresql()
                 ? Queries.change(connection, "update " + table + " set token = token + 1" + KEY + " and token = ?", xid,
                         branch + MARKER, earlier) == 1
                 : Queries.findRow(connection, "select " + SET_CALLS + " where " + HAS_CALLS, formatCalls(earlier + 1),
@@ -76,30 +84,63 @@ record CallerRow(Connection connection, String table, String xid, String branch,
         requireIntact(() -> writeState(calls, result));
     }
 
-    private void requireIntact(OwnSql.Work<Boolean> statement) {
+    /**
+     * In PostgreSQL, the same in one round trip with the commit. Only an error keeps the server from that commit.
+     *
+     * @throws SQLException if the error may be that of the commit, as for a deferred constraint
+     */
+    void finishAndCommit(int calls) throws SQLException {
+        String sql = "with finished (durable) as (" + formatInsert(false) + ") select 1 / count(durable) from finished; commit";
         try {
-            if (!OwnSql.OTHER.run(statement)) {
-                throw new AssentException("CONFLICT", "transaction " + xid + " rolls back, because the database has undone the "
-                        + "local work that called a step, as after a deadlock or a rollback to a savepoint. Let the exception "
-                        + "that led to it pass", null);
-            }
+            OwnSql.OTHER.run(() -> Queries.findRow(connection, sql, xid, branch, localId, formatCalls(calls)));
         } catch (SQLException e) {
-            throw !String.valueOf(e.getSQLState()).startsWith(INTEGRITY_VIOLATION) ? StepScope.translate(e)
-                    : new AssentException("TXN_DECIDED", "transaction " + xid + " rolls back, because the cluster has ended it, "
-                            + "at its timeout or on request", e);
+            String state = String.valueOf(e.getSQLState());
+            if (state.equals(DIVISION_BY_ZERO)) {
+                throw describeLoss(e);
+            } else if (state.startsWith(INVALID_TRANSACTION_STATE)
+                    || String.valueOf(e.getMessage()).contains(StepDatabases.TABLE)) {
+                throw translate(e);
+            }
+            throw e;
         }
     }
 
+    private void requireIntact(OwnSql.Work<Boolean> statement) {
+        try {
+            if (!OwnSql.OTHER.run(statement)) {
+                throw describeLoss(null);
+            }
+        } catch (SQLException e) {
+            throw translate(e);
+        }
+    }
+
+    private AssentException describeLoss(SQLException cause) {
+        return new AssentException("CONFLICT", "transaction " + xid + " rolls back, because the database has undone the local "
+                + "work that called a step, as after a deadlock or a rollback to a savepoint. Let the exception that led to it "
+                + "pass", cause);
+    }
+
+    private RuntimeException translate(SQLException e) {
+        return !String.valueOf(e.getSQLState()).startsWith(INTEGRITY_VIOLATION) ? StepScope.translate(e)
+                : new AssentException("TXN_DECIDED", "transaction " + xid + " rolls back, because the cluster has ended it, at "
+                        + "its timeout or on request", e);
+    }
+
     private boolean writeState(int calls, String result) throws SQLException {
-        if (localId == null) {
+        if (!isInPostgresql()) {
             return Queries.change(connection, "update " + table + " set " + (result == null ? "" : "result = ?, ")
                     + "branch = ?, state = 1, token = 0, update_time = now(6)" + KEY + " and token = ?",
                     omitNull(result, branch, xid, branch + MARKER, calls)) == 1;
         }
-        return Queries.findRow(connection, "insert into " + table
-                + (result == null ? COLUMNS + "select ?, ?, 1, 0" : RESULT_COLUMNS + "select ?, ?, 1, 0, ?") + " where "
-                + LOCAL_ID + " = ? and " + HAS_CALLS + " returning " + Queries.DURABLE,
+        return Queries.findRow(connection, formatInsert(result != null),
                 omitNull(xid, branch, result, localId, formatCalls(calls))) != null;
+    }
+
+    /** PostgreSQL's statement, which inserts nothing unless the transaction is intact. */
+    private String formatInsert(boolean hasResult) {
+        return "insert into " + table + (hasResult ? RESULT_COLUMNS + "select ?, ?, 1, 0, ?" : COLUMNS + "select ?, ?, 1, 0")
+                + " where " + LOCAL_ID + " = ? and " + HAS_CALLS + " returning " + Queries.DURABLE;
     }
 
     private static Object[] omitNull(Object... values) {
@@ -112,7 +153,7 @@ record CallerRow(Connection connection, String table, String xid, String branch,
             boolean wasAutomatic = connection.getAutoCommit();
             connection.setAutoCommit(true);
             try {
-                return OwnSql.OTHER.run(() -> localId == null
+                return OwnSql.OTHER.run(() -> !isInPostgresql()
                         ? Queries.findRow(connection, "select 1 from " + table + KEY, xid, branch + MARKER)
                         : Queries.findRow(connection, "select 1 where pg_catalog.txid_status(cast(? as bigint)) = 'committed'",
                                 localId)) != null;
@@ -129,12 +170,13 @@ record CallerRow(Connection connection, String table, String xid, String branch,
     Proof findProof() {
         try {
             List<String> found = OwnSql.OTHER.run(() -> Queries.findRow(connection,
-                    "select state from " + table + KEY + (localId != null ? "" : " for update"), xid, branch));
+                    "select state from " + table + KEY + (isInPostgresql() ? "" : " for update"), xid, branch));
             if (!connection.getAutoCommit()) {
                 connection.commit();
             }
             boolean isSameTable = !table.equals(StepDatabases.TABLE); // the transaction may have chosen another schema
-            return List.of("1").equals(found) ? Proof.COMMITTED : found == null && isSameTable ? Proof.ROLLED_BACK : Proof.NONE;
+            boolean isAbsent = found == null || found.equals(BARRED);
+            return COMMITTED.equals(found) ? Proof.COMMITTED : isAbsent && isSameTable ? Proof.ROLLED_BACK : Proof.NONE;
         } catch (SQLException e) {
             return Proof.NONE;
         }
