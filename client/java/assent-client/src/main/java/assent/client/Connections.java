@@ -11,6 +11,7 @@ import org.apache.hc.core5.http.ClassicHttpRequest;
 import org.apache.hc.core5.http.ClassicHttpResponse;
 import org.apache.hc.core5.http.ContentType;
 import org.apache.hc.core5.http.Header;
+import org.apache.hc.core5.http.HttpEntity;
 import org.apache.hc.core5.http.HttpException;
 import org.apache.hc.core5.http.HttpHost;
 import org.apache.hc.core5.http.HttpResponse;
@@ -96,7 +97,7 @@ final class Connections {
                         return new Response(response.getCode(), readHeader(response, "Location"),
                                 new Cluster(readHeader(response, Cluster.IDENTITY_HEADER),
                                         readHeader(response, Cluster.GENERATION_HEADER)),
-                                response.getEntity() == null ? new byte[0] : EntityUtils.toByteArray(response.getEntity()));
+                                readBody(response.getEntity()));
                     });
                 } catch (StaleException e) {
                     request.removeHeaders("Content-Length"); // RequestContent refuses to set it twice
@@ -107,6 +108,16 @@ final class Connections {
         } finally {
             request.ended.complete(null);
         }
+    }
+
+    /** {@code EntityUtils} would copy a small body twice, through a buffer of 4 KiB. */
+    private static byte[] readBody(HttpEntity entity) throws IOException {
+        if (entity == null) {
+            return new byte[0];
+        }
+        long length = entity.getContentLength();
+        return length < 0 ? EntityUtils.toByteArray(entity)
+                : entity.getContent().readNBytes(Math.clamp(length, 0, Integer.MAX_VALUE));
     }
 
     private static String readHeader(HttpResponse response, String name) {

@@ -19,7 +19,8 @@ public final class Queries {
 
     /** The first row, or null. */
     public static List<String> findRow(Connection connection, String sql, Object... values) throws SQLException {
-        return listRows(connection, sql, values).stream().findFirst().orElse(null);
+        List<List<String>> rows = listRows(connection, sql, values);
+        return rows.isEmpty() ? null : rows.getFirst();
     }
 
     public static List<List<String>> listRows(Connection connection, String sql, Object... values) throws SQLException {

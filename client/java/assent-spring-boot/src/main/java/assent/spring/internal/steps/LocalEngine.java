@@ -39,6 +39,7 @@ import org.springframework.util.Assert;
 /** Not part of the API. Without JTA, ties steps and requests to the transactions of the application's own managers. */
 public final class LocalEngine extends Engine implements AutoCloseable {
     private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(5);
+    private static final List<Class<?>> JDBC_MANAGERS = List.of(JdbcTransactionManager.class, DataSourceTransactionManager.class);
 
     private final Map<DataSource, PlatformTransactionManager> managers = new ConcurrentHashMap<>();
     private final EscapeLog escapeLog = new EscapeLog();
@@ -293,13 +294,18 @@ public final class LocalEngine extends Engine implements AutoCloseable {
         }
 
         private CallerLink findLinkOf(TransactionExecution status) {
-            return links.get().stream().filter(link -> link.status() == status).findFirst().orElse(null);
+            for (CallerLink link : links.get()) {
+                if (link.status() == status) {
+                    return link;
+                }
+            }
+            return null;
         }
 
         /** Whether no statement can run between this listener and the commit. An ORM has its own hooks there. */
         boolean isLast() {
-            return List.of(JdbcTransactionManager.class, DataSourceTransactionManager.class).contains(manager.getClass())
-                    && manager.getTransactionExecutionListeners().stream().reduce((first, second) -> second).get() == this;
+            return JDBC_MANAGERS.contains(manager.getClass())
+                    && List.copyOf(manager.getTransactionExecutionListeners()).getLast() == this;
         }
     }
 }

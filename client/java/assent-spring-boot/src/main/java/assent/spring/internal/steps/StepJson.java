@@ -198,7 +198,8 @@ public final class StepJson {
 
     private Object decode(String what, Type type, JsonNode stored) {
         try {
-            return values.read(type, stored.toString(), null);
+            String text = stored.isIntegralNumber() ? stored.asText() : stored.toString(); // an id needs no generator
+            return values.read(type, text, null);
         } catch (IOException e) {
             throw new IllegalArgumentException("cannot read the " + what + " from JSON: " + e.getMessage()
                     + (stored.toString().contains("$$_hibernate") ? ". It has a lazy entity: use its id instead" : ""), e);
