@@ -192,7 +192,7 @@ static void a_stop_ends_the_waiting_ones(void **state)
 /* Two rows of one key, as the relay has fetched them. */
 static void submit_rows(struct relay_table *t)
 {
-    enum { COLUMNS = OUTBOX_AGE_MS + 1 };
+    enum { COLUMNS = OUTBOX_MARK + 1 };
     struct assent_bytes cells[2 * COLUMNS] = {{NULL, 0}};
     for (size_t row = 0; row < 2; row++) {
         cells[row * COLUMNS + OUTBOX_XID] = bytes_of(row == 0 ? "first" : "second");
