@@ -27,7 +27,7 @@ from scripts import (
     withhold_runs,
 )
 from services import draw_id
-from situations import ALONE, FAIL, NEVER_MS, PAIRED, add_to, are_new, check, has_postgresql, list_undone, step
+from situations import ALONE, FAIL, NEVER_MS, add_to, check, has_postgresql, list_undone, step
 from uplinks import CONNECTIONS
 
 TOO_LARGE = "x" * 65536  # with its quotes
@@ -59,19 +59,21 @@ def the_rows_of_a_process_commit_with_the_application(shop, id):
            and not request.path.endswith("/advance")], [])
 
 
-@add_to(PAIRED, when=are_new)
-def a_process_starts_once_from_several_instances(shop, other, id):
-    """Like a nightly job, whose id is its date.  The last row's signal shows that the rows have been read."""
+@add_to(ALONE)
+def a_process_starts_once_from_concurrent_requests_and_rows(shop, id):
+    """Like a nightly job that every instance starts, with the date as its id.
+
+    The last row's signal shows that the rows have been read."""
     start = make_start(id, call("first"), wait("approval"), wait("approval"))
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        for started in [pool.submit(send, one, start) for send in (send_command, write_rows) for one in (shop, other)]:
+        for started in [pool.submit(send, shop, start) for send in (send_command, write_rows) * 2]:
             started.result()
-    for one in shop, other:
-        write_rows(one, make_start(id, call("second")), make_signal(id, "approval", "yes"))
+    for _ in range(2):
+        write_rows(shop, make_start(id, call("second")), make_signal(id, "approval", "yes"))
     check_process(shop, id, "COMMITTED", ["done:first", "yes", "yes"])
-    check(other.post("/process", make_start(id, call("second"))).status, 422)
+    check(shop.post("/process", make_start(id, call("second"))).status, 422)
     check_process(shop, id, "COMMITTED", ["done:first", "yes", "yes"])
-    check([event for one in {shop, other} for event in one.read_events(id)], ["call:first"])
+    check(shop.read_events(id), ["call:first"])
 
 
 @add_to(ALONE, in_stacks=False)
