@@ -213,7 +213,9 @@ test("a callback fails on a stored field that its code does not know", LIMIT, as
 test("a caller returns at its deadline while no node responds", LIMIT, async (t) => {
   const silent = createServer(doNothing);
   await once(silent.listen(0, "127.0.0.1"), "listening");
-  const pools = [new pg.Pool(), new pg.Pool()];
+  // The row of a second cluster, which is written in the background, would prevent the pruning of the other tests' table.
+  const pools = [0, 1].map(() => new pg.Pool({ options: "-c search_path=silent" }));
+  await pools[0].query("create schema silent; create table assent_branch (like public.assent_branch including all)");
   for (const clusterIdentity of ["", "0123456789abcdef"]) {
     const config = { endpoints: [`127.0.0.1:${silent.address().port}`], clusterIdentity, keys: ["k".repeat(32)], url: "http://127.0.0.1:1", log() {} };
     const service = new Service(adaptPg(...pools), config);
@@ -224,7 +226,6 @@ test("a caller returns at its deadline while no node responds", LIMIT, async (t)
     assert.equal(await Promise.race([order, sleep(4000, "still waiting")]), "RolledBack");
   }
   silent.close().closeAllConnections();
-  await pools[0].query("delete from assent_branch where branch = 'cluster 0123456789abcdef'"); // it would prevent pruning
 });
 
 test("the handler of a GET claims its own POST, since nobody claims the GET", LIMIT, async (t) => {
