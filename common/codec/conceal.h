@@ -6,7 +6,18 @@
  *   the reason step pay: card 4111    ->  step pay
  *
  * A text never grows, and concealing twice changes nothing.  Nothing is stored in this form, so unlike mask.h
- * these rules need no feature level. */
+ * these rules need no feature level.
+ *
+ * A viewer gets only asterisks for:
+ *   - header values, payloads, results, custom data and the `failure` of a step;
+ *   - the values of versioned objects, and the data of workflows and timestamp events;
+ *   - the reason of a process's end or cancellation, and the ids of its signals;
+ *   - the error of an acknowledgement or of a database.
+ *
+ * Of a transaction's errors, a viewer gets those that assent recognizes as its own, such as a timeout or
+ * a failed connection.  DTM's reason `url:https://pay return failed: BODY` loses its body, as a step's
+ * does.  Any other reason that an application or an operator gives is shown.  A viewer cannot use the
+ * filters `errorText` and `text`, whose matches would reveal the hidden data. */
 #ifndef COMMON_CONCEAL_H
 #define COMMON_CONCEAL_H
 

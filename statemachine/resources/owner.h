@@ -4,7 +4,10 @@
  *
  * A resource without such a row is unassigned, and every namespace may use it.  That is one from before
  * LEVEL_RELEASE_0_6, or one that was registered without a login, either in the default namespace or in
- * several: a cluster without authentication has no tenants, and test suites use a namespace for each test. */
+ * several: a cluster without authentication has no tenants, and test suites use a namespace for each test.
+ *
+ * Repeating a registration changes no owner, and a name that another namespace owns is refused.
+ * `resource assign` is refused while a namespace that would lose the resource has an outbox table there. */
 #ifndef STATEMACHINE_RESOURCES_OWNER_H
 #define STATEMACHINE_RESOURCES_OWNER_H
 

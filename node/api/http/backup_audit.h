@@ -1,7 +1,11 @@
 /* Records the download of a backup in the audit log, before its first byte is sent.
  *
  * A backup is most needed when the cluster has no leader.  If the row cannot be written, the download
- * therefore proceeds, and the node logs a warning instead. */
+ * therefore proceeds, and the node logs a warning instead.
+ *
+ * Other changes of the cluster are recorded when they complete.  A leadership transfer and the leader's
+ * own removal or demotion are recorded when they are requested, so their row may be missing if the
+ * request returns UNKNOWN_OUTCOME. */
 #ifndef NODE_BACKUP_AUDIT_H
 #define NODE_BACKUP_AUDIT_H
 
