@@ -2,7 +2,12 @@
  *
  * When the client CAs change, each connection's certificate is verified again, and the socket of one
  * that fails is shut down.  Its listener sees that like any other closed connection.  A set of
- * sessions belongs to the thread of its event loop. */
+ * sessions belongs to the thread of its event loop.
+ *
+ * With at least four cores, a node computes HTTPS handshakes on its HTTP threads.  Otherwise they run on
+ * its event loop, as those of the native protocol and between nodes always do.  An HTTPS handshake counts
+ * toward http-connections, and toward the http-read-s of the first request.  A handshake times out after
+ * 10 seconds in the native protocol, and after 2 seconds between nodes. */
 #ifndef NODE_TLS_SESSIONS_H
 #define NODE_TLS_SESSIONS_H
 

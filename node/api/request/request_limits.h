@@ -1,5 +1,15 @@
 /* The limits on clients that all protocols share: requests a second, requests in progress, and buffered
- * bytes.  Refusals are static messages that name the option.  Loop thread only. */
+ * bytes.  Refusals are static messages that name the option.  Loop thread only.
+ *
+ * A request beyond a limit gets 429 over HTTP, BUSY in the native protocol, RESOURCE_EXHAUSTED over gRPC,
+ * or a failure for a Seata client, whose commits and rollbacks are never refused.  The same holds for a
+ * body beyond a limit, except that a native or Seata connection is closed.  client-requests-per-s allows
+ * a burst of one second's requests, sets `Retry-After: 1`, and exempts /livez, /readyz and /metrics.
+ *
+ * Some limits apply without any option.  A slow client does not delay others, but responses that it has
+ * not read count towards http-body-mb, beyond which requests with large bodies get 503.  When
+ * http-connections are open or file descriptors run out, the node still accepts a few connections for
+ * those three paths.  Other requests on these connections get 503. */
 #ifndef NODE_REQUEST_LIMITS_H
 #define NODE_REQUEST_LIMITS_H
 
