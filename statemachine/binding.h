@@ -3,7 +3,19 @@
  * COMMAND_RESOURCE_BIND.  While an unfinished transaction uses the resource, the binding cannot change to
  * another database, and the leader calls no branch there.
  *
- * META  "binding/" name -> struct sm_binding */
+ * META  "binding/" name -> struct sm_binding
+ *
+ * The facts are a random identity in the table assent_database and, on PostgreSQL, the location: a
+ * database with the same system identifier and OID also counts as the same one.  The identity is stored
+ * with the first branch or by `resource test`, or when the leader first connects to a PostgreSQL database
+ * with open branches.  GET /api/v1/resource/{resource}/kind returns `identity` and `location`, with which
+ * a library can compare its own connection.
+ *
+ * A resource without open branches may move freely.  With open branches:
+ *   - `resource add` gets 409 CONFLICT for another `database`, for a change between PostgreSQL and
+ *     another kind, and for another `address` before the database has been identified;
+ *   - if the address leads to the same database, as after a failover, the branches continue;
+ *   - if it leads to another one, calls and `resource test` fail until the address is corrected. */
 #ifndef STATEMACHINE_BINDING_H
 #define STATEMACHINE_BINDING_H
 

@@ -12,7 +12,12 @@
  * flagged again after its review.
  *
  * META  "failover/" name -> the last server, and the check that is due.  Unlike the binding, the row survives
- *                           a new registration, because a failover may need one. */
+ *                           a new registration, because a failover may need one.
+ *
+ * A missing row gives the outcome HEURISTIC if the branch is of a business type, is in mode AT, or has a
+ * guard row of its own.  For any other branch the leader has written a row before the commit, and the
+ * outcome is UNVERIFIED.  The time for which an archived transaction keeps its branches (--keep-ms) is
+ * extended by up to an hour while a database is unreachable or being checked. */
 #ifndef STATEMACHINE_FAILOVER_H
 #define STATEMACHINE_FAILOVER_H
 

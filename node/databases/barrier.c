@@ -5,7 +5,13 @@
  *
  *     roll back what is open -> is replication synchronous? -- yes --> write, and wait for the response
  *
- * The write leaves no row behind. */
+ * The write leaves no row behind.
+ *
+ * The leader writes when a retry or a verification finds such a state.  On PostgreSQL that is an empty
+ * logical message with the prefix `assent`.  On MariaDB and MySQL it is a row of assent_branch that is
+ * inserted and deleted in one transaction; without the privileges for that, such calls fail until they
+ * are granted.  The leader notices synchronous replication on its next new connection, within about a
+ * minute. */
 #include "node/databases/databases_private.h"
 
 #include <string.h>

@@ -3,7 +3,15 @@
  *     two-phase commit, writable -> table of guard rows -> unsafe settings -> enrolled tables
  *         -> statements of the catalogue
  *
- * Only the first step can fail the test.  Apart from creating the table, nothing is changed. */
+ * Only the first step can fail the test.  Apart from creating the table, nothing is changed.
+ *
+ * The test fails if the login fails, the server is read-only, two-phase commit is off, or the open
+ * branches are in another database (identify.c).  A database that has an outbox or the archive passes
+ * without two-phase commit, unless a business type prepares branches there.  It then gets no guard table.
+ *
+ * It warns of settings that can corrupt the database or delay branches, unlogged tables, missing or
+ * excess privileges, and statements of business types that commit or write to a table that is not
+ * enrolled. */
 #include "node/databases/databases_private.h"
 
 #include <assert.h>

@@ -2,7 +2,9 @@
  *
  * Attempts overlap as in RFC 8305 (Happy Eyeballs): the next address is tried when the previous one fails,
  * is read-only, or has been silent for DIAL_STAGGER_MS.  The first writable connection wins and the others
- * are closed.  The caller limits the total time. */
+ * are closed.  The caller limits the total time.
+ *
+ * The addresses are tried for each new connection, and when a call finds its server read-only. */
 #ifndef NODE_DIAL_H
 #define NODE_DIAL_H
 

@@ -1,5 +1,9 @@
 /* The SQL that creates an outbox table, for outbox_table.c.  Users' databases keep these objects, so later
- * releases must work with them as they are. */
+ * releases must work with them as they are.
+ *
+ * A generated migration that drops the table fails before it loses a row: on PostgreSQL at the view
+ * assent_do_not_drop_assent_outbox, and on MariaDB and MySQL with error 1075, after its earlier
+ * statements have taken effect. */
 #ifndef NODE_DATABASES_OUTBOX_SCHEMA_H
 #define NODE_DATABASES_OUTBOX_SCHEMA_H
 

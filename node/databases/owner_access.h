@@ -2,7 +2,12 @@
  *
  * pg_dump fails at the first table or sequence that its role may not read, and those that the resource's
  * account creates belong to that account.  So the owners of the database and of the schema, who can drop
- * them anyway, get the right to read them. */
+ * them anyway, get the right to read them.
+ *
+ * They get SELECT on the outbox, the guard's table, the tables of AT mode and the archive, and USAGE on a
+ * schema of the account's own.  The leader restores a missing grant every few minutes, and one of the
+ * archive when it begins to write there.  A table assent_branch that a library has created belongs to the
+ * service's account, like its other tables. */
 #ifndef NODE_DATABASES_OWNER_ACCESS_H
 #define NODE_DATABASES_OWNER_ACCESS_H
 
