@@ -1,4 +1,26 @@
-/* What the node asks about namespaces that move between clusters (shared/move_state.h). */
+/* What the node asks about namespaces that move between clusters (shared/move_state.h).
+ *
+ * What a move does with each kind of data:
+ *   - Finished transactions and the responses of idempotency keys are copied.  The source's copies expire
+ *     with their retention.
+ *   - Open processes are copied with their calls and taken steps.  The move waits for a call in progress,
+ *     for undos, and for a process whose calls hold locks or have nested transactions.
+ *   - Business types, topics, statistics, the quota and paused business types are copied.  The target
+ *     gets the longer retention, and the call limits and paused URL prefixes that it lacks.
+ *   - The target's fencing tokens exceed all that the source has issued.
+ *   - The namespace's own sequences, clocks and versioned objects are copied once its transactions have
+ *     ended, so large ones lengthen the pause.  The source keeps a copy for a restored target, until
+ *     `clock remove` is run there.
+ *   - The named shared sequences continue at the target, and move with the namespace from then on.
+ *   - Shared Lamport clocks, and that of events, are raised at the target to their values at the source.
+ *   - Other shared sequences, vector clocks and versioned objects stay.  The target refuses their names
+ *     to the namespace, because they would start again.
+ *   - Outbox tables are drained by the target.  Senders go on inserting rows.
+ *   - The target finishes the namespace's orphaned branches, also those with the source's tag, and the
+ *     source leaves them alone.  One whose id names no namespace and no known transaction stays with the
+ *     cluster that issued it.
+ *   - The source's archive gets every transaction that ended there.  The target's audit log begins with
+ *     the move.  Timestamp events, application nodes and sessions stay. */
 #ifndef STATEMACHINE_MOVE_H
 #define STATEMACHINE_MOVE_H
 

@@ -2,7 +2,19 @@
  *
  * Apply enforces them, so they are exact however many requests are in flight, and a new leader continues from
  * the same figures.  The leader makes the same check before it proposes, which keeps a flood of refused
- * requests out of the log. */
+ * requests out of the log.
+ *
+ * A refusal is 429 QUOTA_EXCEEDED with Retry-After, RESOURCE_EXHAUSTED over gRPC, or a failed begin in
+ * Seata.
+ *
+ * Transactions that have begun may add branches, steps, locks and nested transactions within a margin as
+ * large as storedBytes, and of at least 16 MiB.  With a quota of 1 GiB, new transactions are refused at 1
+ * GiB and new branches at 2 GiB.  If the namespace already exceeded the quota when it was set, the margin
+ * counts from that size.
+ *
+ * Stored bytes are the uncompressed rows plus 64 bytes for each, not the size on disk.  Events,
+ * application nodes and shared clocks count for the default namespace, and its quotas apply to them
+ * besides those of the request's namespace. */
 #ifndef STATEMACHINE_QUOTA_H
 #define STATEMACHINE_QUOTA_H
 

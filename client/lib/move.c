@@ -7,7 +7,10 @@
  * A call that the source has refused takes these steps within its time limit:
  *   on_refusal()   asks the source for the move
  *   on_move()      asks the target anything, to see that it is reachable, trusted and the right cluster
- *   on_target()    routes the namespace there, and repeats the call */
+ *   on_target()    routes the namespace there, and repeats the call
+ *
+ * A successor uses the RPC addresses of the target's nodes, regardless of --announce, and TLS only if the
+ * root does. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

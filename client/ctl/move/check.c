@@ -1,5 +1,17 @@
 /* Compares the two clusters before a move.  No cluster records which databases, identities and signing keys a
- * namespace uses, so the target needs all of them, except those that --without names. */
+ * namespace uses, so the target needs all of them, except those that --without names.
+ *
+ * The target needs:
+ *   - at least the source's feature level, and a clock within 5 s of the source's;
+ *   - no transactions, business types, topics or clocks in a namespace of that name, and none of the
+ *     named shared sequences;
+ *   - on every node, the source's encryption keys and branch-secret keys;
+ *   - the same resources, which the namespace may use there, and which pass their test and have the same
+ *     addresses and databases. --same names those whose other settings lead to the same database or
+ *     broker, and not to a copy;
+ *   - the identities with a role in the namespace, or with the role client in all; for --follow, with the
+ *     same credentials;
+ *   - space in its state, and twice that on its disks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
