@@ -1,5 +1,5 @@
 /* Variables that begin with ASSENT_ but set no option.  Other programs share the prefix, so they are no
- * error. */
+ * error.  One that resembles an option causes the warning unknown_variable. */
 #ifndef NODE_VARIABLES_H
 #define NODE_VARIABLES_H
 

@@ -12,7 +12,12 @@
  *
  * Shed calls can lower the limit to WINDOW_MIN, and timeouts to WINDOW_INITIAL.
  *
- * Pure: the caller supplies the time. */
+ * Pure: the caller supplies the time.
+ *
+ * A call is shed if its response is 429, 502, 503 or 504.  Paths that differ only in ids, such as
+ * /orders/17/pay and /orders/18/pay, are one route.  A database has no adaptive limit: it gets 32 tries
+ * and 32 other calls, and 8 more of each for other namespaces (common/share.h), unless
+ * branch-calls-per-host is set.  That option counts all paths of a host together. */
 #ifndef NODE_WINDOW_H
 #define NODE_WINDOW_H
 

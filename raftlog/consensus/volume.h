@@ -29,7 +29,14 @@
  * fingerprint of the history.  Nodes of different histories ignore each other, and the second history stops.
  *
  * Source: Michael et al., "Recovering Shared Objects Without Stable Storage" (2017), for the problem of
- * quorums whose members forget. */
+ * quorums whose members forget.
+ *
+ * `assentctl status`, and a member's field `recovery` in GET /api/v1/cluster, show these words:
+ *   - BOOTSTRAPPING: the node is empty, and asks all its peers whether the cluster is new.
+ *   - JOINING: the node is empty, has --join, and waits for a leader.
+ *   - WAITING: the node may have lost data.
+ *   - CATCHING_UP: the node was admitted and is fetching the log.
+ *   - CONFLICT: the node holds another history. */
 #ifndef RAFTLOG_VOLUME_H
 #define RAFTLOG_VOLUME_H
 

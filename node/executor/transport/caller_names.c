@@ -3,7 +3,10 @@
  * A name is resolved apart from connecting, so a slow name server does not use up the connect timeout, and a
  * lookup outlives the calls that wait for it.  An old address may belong to another service by now, so new
  * connections wait for the lookup.  The last good answer serves only while the resolver is slow or failing;
- * "no such name" ends it. */
+ * "no such name" ends it.
+ *
+ * A name is resolved before a new connection if its addresses are older than 5 s, or if they have failed.
+ * While the name server is slow or down, the last addresses serve after a wait of at most 1.5 s. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
