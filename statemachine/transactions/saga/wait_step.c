@@ -8,6 +8,8 @@
  *   in the rollback, before the step's turn     the same                      contradiction.c flags it
  *   later, or for a step that was not reached   it runs at once, out of turn  the same
  *
+ * A success in or after the rollback gets 200 if the step has a compensation, and TXN_DECIDED if not.
+ *
  * A saga that is ROLLED_BACK is ROLLING_BACK again for that call, so it does not shrink while one may
  * come. */
 #include <stdio.h>

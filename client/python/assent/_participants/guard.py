@@ -291,7 +291,9 @@ class AsyncGuard(BaseGuard):
 
         The effect gets a `StepCall`, and runs at most once, as the block of `enter()` would.  The action may return a
         result for JSON, or raise `Refused` to fail.  Acknowledge the message to the broker if this method returns.
-        It raises `Refused` itself for a message that is no step, or lacks a valid signature.
+        It raises `Refused` itself for a message that is no step, lacks a valid signature, or needs another function or
+        namespace.  The connection, which in Django is an alias such as `"default"`, must have no open transaction.
+        `AsyncGuard` also takes `async` functions.
         """
         if self._is_receiver:  # a sender's key signs only calls over HTTP
             raise TypeError("handle_step() needs a guard whose key is the nodes' branch-secret, or None")
