@@ -2,7 +2,9 @@
  *
  * Each broker in use has a link (link.h): a thread that owns the connection, so no client library runs on the
  * event loop.  A link begins with the first message, and ends when it is idle or when the registration, the
- * password or a certificate changes.
+ * password or a certificate changes.  The files are passwordFile, tls-ca-file, tls-call-cert-file and
+ * tls-call-key-file.  After they have changed, a login is tested first, every 10 seconds until it succeeds.
+ * Messages that are still in flight on the old link two seconds later are sent again.
  * Kafka's messages with a key have a second link, which publishes in transactions (kafka_fence.h).
  * Nothing is kept for later: a message that the broker has not acknowledged is an error, and the executor
  * repeats the call.

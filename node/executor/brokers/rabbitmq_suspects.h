@@ -2,7 +2,8 @@
  *
  * RabbitMQ refuses a forbidden routing key or an oversized message by closing the channel, without naming the
  * message.  It drops the later ones of that channel, and no longer confirms the earlier ones.  Only a message
- * that was alone on its channel is therefore known to be refused. */
+ * that was alone on its channel is therefore known to be refused.  The others that were in flight are sent
+ * again, and may arrive twice. */
 #ifndef NODE_BROKER_RABBITMQ_SUSPECTS_H
 #define NODE_BROKER_RABBITMQ_SUSPECTS_H
 
