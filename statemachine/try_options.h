@@ -1,5 +1,12 @@
 /* How the statements of a branch run.  The options are stored in the flag byte of its first statement, whose
- * lowest bit is `any`. */
+ * lowest bit is `any`.
+ *
+ * Without `any`, a statement that changes or returns no row fails the try.  For a CALL, MariaDB counts the
+ * rows of its last statement.  On PostgreSQL, a CALL or DO must attempt a change in a local table, even if it
+ * returns a row, and that check takes longer the more tables there are.
+ *
+ * Of merged branches, the first is prepared and reports all errors, with the statements numbered from its own
+ * first one. */
 #ifndef STATEMACHINE_TRY_OPTIONS_H
 #define STATEMACHINE_TRY_OPTIONS_H
 

@@ -1,6 +1,7 @@
 /* Admission of a transaction that prepares several branches in one PostgreSQL server.  If first branches took
  * all of max_prepared_transactions, no second one could prepare, and none would ever end.  So a first branch
- * waits until a quarter of the limit is free besides what its own transaction needs. */
+ * waits until a quarter of the limit is free besides what its own transaction needs.  Resources with the same
+ * `address` count as one server. */
 #include "node/databases/databases_private.h"
 
 #include <stdlib.h>

@@ -12,7 +12,8 @@
  *                                          as the columns of a subquery do; a text column fails alone
  *
  * The trials run in savepoints directly before the statement, where the branch's search path, role and
- * temporary tables apply.  The result is cached, so later tries send their whole list at once. */
+ * temporary tables apply.  The result is cached, so later tries send their whole list at once.  The
+ * trials can leave errors such as `operator does not exist` in the server's log. */
 #include "node/databases/typing.h"
 
 #include <assert.h>
