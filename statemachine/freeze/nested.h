@@ -3,7 +3,11 @@
  * A nested saga that has committed can still be compensated, so it keeps its locks until its tree has ended.
  * Its work is visible and the tree cannot end without its relatives, so they may take these locks beside it,
  * and do not queue behind outsiders.  An exclusive lock can thus have several holders, all of one tree, of
- * which at most one still works.  Source: the retained locks of Moss, Nested Transactions (1981). */
+ * which at most one still works.  Source: the retained locks of Moss, Nested Transactions (1981).
+ *
+ * A saga with an XA descendant does not yield its locks to relatives, because that work is not yet visible.
+ * A deadlock ends only after `waitMs` if it arises when that descendant begins, or when a nested saga is
+ * granted a lock for which outsiders wait. */
 #ifndef STATEMACHINE_FREEZE_NESTED_H
 #define STATEMACHINE_FREEZE_NESTED_H
 
