@@ -7,7 +7,10 @@
  *
  * Two coordinators under one name have two lock tables, so a node does not register while the list has a
  * usable instance of another.  If one appears later, the node reports it but stays: leaving would strand its
- * open transactions. */
+ * open transactions.
+ *
+ * A node registers about a second after the other coordinator's last server has left.  It uses the HTTP
+ * API of Nacos 1 and 2, or that of Nacos 3; call-allow, call-deny and call-proxy apply. */
 #ifndef NODE_SEATA_NACOS_H
 #define NODE_SEATA_NACOS_H
 

@@ -1,4 +1,8 @@
-/* The operations of Seata's transaction managers: begin, commit, rollback, status and report. */
+/* The operations of Seata's transaction managers: begin, commit, rollback, status and report.
+ *
+ * An xid begins with the node's address, which may therefore have only 44 bytes: XA limits xids to 64.
+ * Without a leader, a commit or a rollback waits up to 24 seconds, and a branch request 12.  Clients do
+ * not notice a closed connection, so a node that shuts down responds first. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,9 @@
  * the cluster records each signature with the connection that first showed it, and refuses it from others.
  *
  * A resource manager sends no credentials.  It gets the identity of a transaction manager of the same
- * application and host, which clients connect first; each of those admits one resource manager. */
+ * application and host, which clients connect first; each of those admits one resource manager.
+ *
+ * The secret key is never transmitted.  Recording a signature needs a leader, so a login does too. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
