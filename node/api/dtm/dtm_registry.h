@@ -3,7 +3,9 @@
  * Each node keeps one key under a lease, which it renews while it knows a leader and revokes when it stops.
  * The key names the cluster.  Clients spread their requests over all entries, so a node does not register
  * while another coordinator has one.  If one appears later, the node reports it but stays: leaving would
- * strand its open transactions. */
+ * strand its open transactions.
+ *
+ * The lease lasts 10 seconds.  The key is NAME/assent-CLUSTER-NODE, for Kratos below /microservices/. */
 #ifndef NODE_DTM_REGISTRY_H
 #define NODE_DTM_REGISTRY_H
 
