@@ -1,4 +1,7 @@
-/* One action for many transactions.  It is sent with the rows of its preview, and affects no others. */
+/* One action for many transactions.  It is sent with the rows of its preview, and affects no others.
+ *
+ * The preview has the transactions that allow the action and that the user's roles may change, with the
+ * warnings of their own dialogs.  It takes ROWS_MAX transactions of a filter, and lists LISTED_MAX. */
 import { DECISIONS, UNCONDITIONAL, drawWarning, nameAction, record } from "./act.js";
 import { Refusal, send, session } from "./api.js";
 import { fill, h } from "./dom.js";

@@ -1,4 +1,8 @@
-/* Saving a listing as a CSV or JSON file. */
+/* Saving a listing of transactions, locks, namespaces or audit records as a CSV or JSON file.
+ *
+ * Transactions are saved as the list shows them, with their present values, even if an action has made them
+ * leave the filter.  If some are selected, only those are saved.  A saga of declared steps has the mode SAGA,
+ * and a process the mode PROCESS. */
 import { h } from "./dom.js";
 import { ask, choice, field, pretty } from "./parts.js";
 import { number, t } from "./text.js";

@@ -1,4 +1,6 @@
-/* A process: the calls and waits of its journal, and its signals.  Each call is a transaction with steps. */
+/* A process: the calls and waits of its journal, and its signals.  Each call is a transaction with steps.
+ *
+ * The dialog for a signal checks only the JSON type of the value, and only if the library has declared it. */
 import { drawCallButtons, record } from "./act.js";
 import { Refusal, get, send, session } from "./api.js";
 import { h } from "./dom.js";

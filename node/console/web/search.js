@@ -1,4 +1,8 @@
-/* One ordered list of transactions from several listings: those of many namespaces, or of many filters. */
+/* One ordered list of transactions from several listings: those of many namespaces, or of many filters.
+ *
+ * "All namespaces" leaves out those that exist only in the archive.  The tab "Failing" has the transactions
+ * whose own call has failed and is repeated.  The mode SAGA includes the sagas of declared steps.  Lists show
+ * reasons and errors as they are stored, in English, and the filter "Error or reason" searches that text. */
 import { get, pause, session } from "./api.js";
 import { getAvailable } from "./archive.js";
 import { may, mayAll } from "./me.js";
