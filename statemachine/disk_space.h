@@ -1,4 +1,7 @@
-/* The disk space that the state needs beyond its present files. */
+/* The disk space that the state needs beyond its present files.
+ *
+ * A node's reserve is what the log, a flush, a compaction and the next snapshot can still write.  Beyond the
+ * reserve, a command needs free space of four times its size, on the leader and on a majority. */
 #ifndef STATEMACHINE_DISK_SPACE_H
 #define STATEMACHINE_DISK_SPACE_H
 

@@ -3,7 +3,11 @@
  * The time in which a resource is busy overstates that, because the node works in batches: each batch has a
  * fixed cost, and batches grow with the load.  A resource's utilization is therefore its busy time without
  * the fixed costs, which is the part that grows with the rate.  The fullest resource is the node's figure.
- * `assent-bench capacity` calibrates it.  Loop thread only. */
+ * `assent-bench capacity` calibrates it.  Loop thread only.
+ *
+ * The figure is a moving average over about 10 seconds.  `cpu` refers to the time that the process could get
+ * on its machine or under its quota.  `http` includes its fixed costs, and is 0 without HTTP threads.  A
+ * namespace's share counts the commands of its clients, whatever they cost, and no reads. */
 #ifndef NODE_TELEMETRY_UTILIZATION_H
 #define NODE_TELEMETRY_UTILIZATION_H
 

@@ -5,7 +5,12 @@
  * no time to spare or the store's compactions fall behind, and it is 0 while applying is paused.  Otherwise
  * it grows until it is lifted, so distant followers or slow disks do not bound the rate.
  *
- * A small command can write much, such as a message to a topic, so a fixed limit applies to those bytes. */
+ * A small command can write much, such as a message to a topic, so a fixed limit applies to those bytes.
+ * A message counts with its copies for all subscribers, and the execution of a business type with its
+ * branches.  New transactions wait while the leader has 4 MiB of such copies and branches to apply.
+ *
+ * Once the oldest new transaction has waited for a quarter of `request-timeout-ms`, or the queue holds
+ * `queue-mb`, further ones are refused at once.  One that has waited for half of it is refused too. */
 #ifndef NODE_LEADER_CHECKS_THROTTLE_H
 #define NODE_LEADER_CHECKS_THROTTLE_H
 
