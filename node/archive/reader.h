@@ -6,7 +6,8 @@
  * values still sealed.
  *
  * If the archive fails, is too slow, or lacks records that have left the cluster, the result is the error
- * ARCHIVE_UNAVAILABLE.  Loop thread only. */
+ * ARCHIVE_UNAVAILABLE.  While the archive has a gap, a 404 mentions it.  Authorization and paging are those
+ * of the query.  A node uses up to four connections of the resource for reads.  Loop thread only. */
 #ifndef NODE_ARCHIVE_READER_H
 #define NODE_ARCHIVE_READER_H
 

@@ -11,6 +11,9 @@
  * It also reads the outcomes that the archive has beyond the backup (node/archive/outcomes.h).  A transaction
  * that has ended gets its outcome at once, and any other when it ends.
  *
+ * A saga is flagged despite the archive's end if it has received an acknowledgement while in doubt, or a
+ * success during its rollback.
+ *
  *   META  "archived_end/" xid      -> u8 the status, u64 the time of the restore after which it was read
  *   META  "pending_outcome/" xid   -> u8 the outcome with which it will end; the error, which may be empty
  *
