@@ -1,4 +1,8 @@
-/* `txn ACTION --all`: the preview, the question, and the action page by page. */
+/* `txn ACTION --all`: the preview, the question, and the action page by page.
+ *
+ * The filters are those of POST /transactions/{act}, and a page (`limit=`) has at most 1,000 transactions.
+ * Those whose status or evidence does not allow the action are skipped.  If a page fails, the command prints
+ * where to continue; no page is applied twice. */
 #ifndef CTL_BULK_H
 #define CTL_BULK_H
 

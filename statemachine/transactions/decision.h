@@ -7,7 +7,21 @@
  *
  * Stopping a nested transaction needs no database: the transaction around it would end without it, so it is
  * always flagged.  A service cannot be asked, so skipping its branch is flagged too.  After a restore,
- * evidence proves nothing and only refuses a contradiction (unverified.h). */
+ * evidence proves nothing and only refuses a contradiction (unverified.h).
+ *
+ * These actions leave UNVERIFIED too:
+ *
+ *     skip               no database shows the branch as finished
+ *     skip, back         the operator decides in place of a caller
+ *     settle             the transaction is in doubt after a restore, whatever the databases show
+ *     force              the transaction is committing, and a branch at a database has not committed
+ *     force              it is nested, or began after the backup; HEURISTIC if it had voted to commit
+ *     correct            the call is a try at a database; or the step was accepted, or has a stored result
+ *     correct --payload  the call is a try or an action, and its service has not responded with an error of
+ *                        its own.  A timeout, 502, 503 and 504 do not count, because they can hide a success
+ *
+ * An undecided transaction is checked for back, settle and force only if it is an outbox message or comes
+ * from a backup.  If a branch of any other was committed by hand, back succeeds and leaves HEURISTIC. */
 #ifndef STATEMACHINE_DECISION_H
 #define STATEMACHINE_DECISION_H
 

@@ -11,6 +11,10 @@
  * Without the field, the request itself counts as the vote of a branch that cannot be verified, as released
  * programs expect.  If that branch turns out to be missing, the outcome is heuristic.
  *
+ * If the application finishes a branch itself and writes no guard row, the leader writes a marker row to
+ * `assent_branch` before it decides to commit.  In a database without that table, a change of the leader at
+ * this moment can flag a correct commit as heuristic.
+ *
  * The answer always comes from the log, so a commit that was decided meanwhile stays one. */
 #ifndef NODE_COMMIT_CHECK_H
 #define NODE_COMMIT_CHECK_H

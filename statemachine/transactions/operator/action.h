@@ -1,4 +1,9 @@
-/* An operator's action, as operate.c and operate_many.c share it. */
+/* An operator's action, as operate.c and operate_many.c share it.
+ *
+ * A retry does not repeat a call that is in progress, or one that a service has accepted; if no other call
+ * waits, assentctl says so.  A bulk retry repeats only calls that have failed, and continues suspended
+ * transactions.  It leaves a delayed message and a step that waits in a queue alone, and counts them as
+ * refused. */
 #ifndef STATEMACHINE_OPERATOR_ACTION_H
 #define STATEMACHINE_OPERATOR_ACTION_H
 

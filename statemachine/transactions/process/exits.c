@@ -1,4 +1,7 @@
-/* An operator's exits from a process that has stopped, or keeps repeating a call.  None of them undoes it. */
+/* An operator's exits from a process that has stopped, or keeps repeating a call.  None of them undoes it.
+ *
+ * The operator names the position of the failing call, that of the journal's last entry for a signal, or the
+ * journal's length to finish.  `txn show --json` has the journal and the signals in `progress`. */
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/caller/delegate.h"
 #include "statemachine/transactions/process/rows.h"
