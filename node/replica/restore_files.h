@@ -3,7 +3,8 @@
  *   restore.unfinished   the restore has failed or was interrupted; the node must not start an empty cluster
  *   restore.digest       the digest of the backup, by which `assentctl restore verify` recognizes it
  *   restore.keys         the encryption keys that the backup needs, with samples of their values; removed
- *                        once the node has shown that it has them all
+ *                        once the node has shown that it has them all.  To end the warning about a key that
+ *                        is lost for good, delete the file and restart the node
  *   restore.token        a random token, with which an operator logs in at this node while the cluster is
  *                        closed; `assentd recover` writes it too
  *

@@ -1,5 +1,16 @@
 /* Advancing all sequences and clocks after a restore (statemachine/restore_state.h).  Private to
- * statemachine/. */
+ * statemachine/.
+ *
+ * The default margin grows with each second, so a second restore of the same backup does not repeat the
+ * numbers of the first.
+ *
+ * In a versioned object, and in the vectors of timestamp events, a node's counter skips the margin at its
+ * next write, unless the counter is already larger than the margin.
+ *
+ * A vector clock's next retirement skips the margin in its epochs, so stamps from after a lost retirement get
+ * EPOCH_FORGOTTEN.  The margin raises the counter of a member even if it never ticks again.  If such a member
+ * retires, no stamp has its last counter, so the other members must `observe` the `final` counter from the
+ * response to the retirement. */
 #ifndef STATEMACHINE_ADVANCE_H
 #define STATEMACHINE_ADVANCE_H
 

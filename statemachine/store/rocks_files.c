@@ -1,4 +1,6 @@
-/* The directory of a closed RocksDB database; see rocks.h. */
+/* The directory of a closed RocksDB database; see rocks.h.  A state that the node cannot use stays in
+ * state/rocksdb.discarded until a start has succeeded.  A start verifies the live state and the sizes of the
+ * other files. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

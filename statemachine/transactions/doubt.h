@@ -13,7 +13,7 @@
  *
  * From LEVEL_DOUBT_IN_PARTS on, each FEATURE_LEVEL command marks a bounded number, and the leader repeats it.
  * Until all are marked, sm_named() is false, no timer fires, and commands that could change a transaction are
- * refused.
+ * refused with the retryable BUSY.
  *
  *   META  "doubt_cursor"  -> whether all modes are put in doubt; the key at which marking continues
  *

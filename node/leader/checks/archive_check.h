@@ -5,6 +5,9 @@
  *                                     refuses the operator's, or passes the transaction over
  *     the archive cannot be read      ARCHIVE_UNAVAILABLE, and nothing is proposed
  *
+ * A Seata client gets the archived end of an in-doubt transaction as its status, and no status while the
+ * archive cannot be read.  The transaction still has to be settled.
+ *
  * An archived decision never changes, so no later command can make the result wrong. */
 #ifndef NODE_ARCHIVE_CHECK_H
 #define NODE_ARCHIVE_CHECK_H

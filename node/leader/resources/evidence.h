@@ -1,5 +1,6 @@
 /* What the registered databases know of a transaction's branches, for the operator who settles it.
- * It writes nothing but the tombstone of a message's sender.  Used by leader_call.c and decision_check.c. */
+ * It writes nothing but the tombstone of a message's sender.  Used by leader_call.c and decision_check.c.
+ * The sender's transaction is the branch 00 of a message that a library of 0.5 has prepared. */
 #ifndef NODE_EVIDENCE_H
 #define NODE_EVIDENCE_H
 
