@@ -4,7 +4,8 @@
  * state.  Unless an interval is configured, a snapshot therefore waits until
  *   - the log has grown by the size of the last snapshot, which bounds the bytes written, and
  *   - for each GiB of state the log has grown by 256 MiB or 500,000 entries, which bounds the CPU time.
- * It does not wait for more log than the map or the disk can hold. */
+ * It does not wait for more log than the map or the disk can hold: a node with less free space than two
+ * images plus 2 GiB keeps the log at 256 MiB. */
 #ifndef RAFTLOG_SNAPSHOT_SCHEDULE_H
 #define RAFTLOG_SNAPSHOT_SCHEDULE_H
 
