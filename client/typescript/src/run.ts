@@ -4,7 +4,7 @@ import type { FieldsOption } from "./fields.js";
 import type { Recorded } from "./journal.js";
 import type { Step } from "./step.js";
 
-/** A number is in milliseconds of Unix time. */
+/** A `Date`, a `Temporal.Instant`, or a number of milliseconds of Unix time. */
 export type Time = Date | number | { epochMilliseconds: number };
 
 /** A wait may have one of these limits. */
@@ -27,6 +27,9 @@ type OptionsOfCall<Options, T> =
 /**
  * What the function of a process gets. Await each operation before the next one. When the process has to wait, the
  * operation's promise stays pending, and a later run begins the function again.
+ *
+ * `Promise.all()` over operations, a missing `await`, or an operation within a call stops the process, with an error
+ * that names the position. Steps within one call may run concurrently.
  */
 export interface Run<Tx, Signals = Record<never, never>, Input = never> {
   readonly id: string;

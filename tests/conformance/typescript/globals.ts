@@ -12,11 +12,7 @@ declare global {
   const service: Service<Parameters<Parameters<NodePgDatabase["transaction"]>[0]>[0]>;
   const reserve: Step<number, void>;
   const charge: Step<number, string>;
-  const orderFromSupplier: Step<number, void>;
-  const orderFromPartner: Step<number, void>;
   const provider: { charge(key: string | undefined, cents: number): Promise<void>; refundIfCharged(key?: string): Promise<void> };
-  function refund(tx: unknown, payment: string): Promise<void>;
-  function markCancelled(tx: unknown, id: number): Promise<void>;
   class AppModule {}
   class Order {}
   interface Tables {

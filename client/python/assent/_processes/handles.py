@@ -105,7 +105,11 @@ class AsyncRun(BaseRun):
 
 
 class Run(BaseRun):
-    """The first argument of a process's function.  A duration is a `timedelta`, or a number of seconds."""
+    """The first argument of a process's function.  A duration is a `timedelta`, or a number of seconds.
+
+    An operation that has to wait ends the run with an exception that is not an `Exception`.  Let it pass, and note that
+    a `finally` block runs at the end of each run.
+    """
 
     @overload
     def call[*A, T](

@@ -14,7 +14,8 @@ import org.springframework.util.Assert;
 
 /**
  * The operations of a process's function. Each has a position in the journal, and a later run gets its recorded outcome. When the
- * function cannot go on, an operation ends the run with an {@link Error}, which the function must let pass.
+ * function cannot go on, an operation ends the run with an {@link Error}, which the function must let pass. A
+ * {@code finally} block therefore runs at the end of each run.
  */
 public final class ProcessRun {
     private final Replay replay;
@@ -49,7 +50,7 @@ public final class ProcessRun {
     /**
      * Runs the work in a new transaction, whose steps are compensated if the process rolls back. The call fails at once if
      * the work throws {@link assent.client.Guard.Refusal}, also as a cause, or if a step of any service does. After any other
-     * exception its steps are compensated, and it is repeated.
+     * exception its steps are compensated, and it is repeated. {@code @Transactional} methods join its transaction.
      *
      * @param name identifies the call in the journal
      * @throws CallFailedException after a refusal, or at the limit of {@link #withRetryLimit}
