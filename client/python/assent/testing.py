@@ -41,7 +41,13 @@ _harness.activate()
 def record() -> contextlib.AbstractContextManager[Recording]:
     """Record the messages and the commands to processes.  They are sent only if the test has `assent_cluster`.
 
-    A transaction without steps needs no cluster in this block.
+    A transaction without steps commits locally in this block, and needs no cluster.  The block also works in Django's
+    `TestCase`.
+
+        with assent.testing.record() as recording:
+            receive_payment(17)
+        assert [message.payload for message in recording.messages] == [{"paid": 17}]
+        assert [(command.verb, command.xid) for command in recording.processes] == [("signal", "order-17")]
     """
     return _enter_recording(Recording())
 
@@ -51,6 +57,11 @@ def mock_services() -> Iterator[Recording]:
     """Like `record()`, and declare that mocks respond to this process's requests to listed services.
 
     Such a request carries no transaction and needs no vote, so a caller without steps of its own needs no cluster.
+    An error status has its usual effect.
+
+        transport = httpx.MockTransport(lambda _: httpx.Response(200))
+        with assent.testing.mock_services():
+            place_order(assent.httpx.intercept(httpx.Client(base_url="https://stock", transport=transport)))
     """
     _mocks.append(token := object())
     try:

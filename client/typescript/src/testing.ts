@@ -206,7 +206,7 @@ export async function useAssent(
 
 /**
  * Lets the service record its messages, and the starts, signals and cancellations of its processes, instead of sending
- * them. That needs no cluster. The lists are emptied before each test.
+ * them. That needs no cluster. The lists have only what has committed, and are emptied before each test.
  */
 export function recordOutbox(hooks: Hooks, service: AnyService): Recording {
   const [after, core] = [findAfterHook(hooks), findCore(service)];

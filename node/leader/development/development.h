@@ -1,5 +1,5 @@
 /* What only a development node does: it waits until it is idle, skips time, lists the messages that it has
- * sent, and resets itself.  docs/build/testing.md#the-development-node specifies them.
+ * sent, and resets itself.  spec/development-node.md specifies them.
  *
  *     jobs.c      runs one request at a time, before each poll of the loop
  *     idle.c      waits until nothing is due or in flight, and skips from deadline to deadline

@@ -51,6 +51,11 @@ class Cluster:
     The database of an outbox is registered at its first send.  Parallel workers that have an outbox on the same
     database take turns at their tests, whereas workers with databases of their own do not wait.
 
+    SQLite needs a file, and has no outbox, so `send()` and the start of a process within a transaction are refused
+    there.  Test those on the kind of database that you use in production, or with `record()`.
+
+    An `async` test awaits `wait_until_idle_async()`, `skip_async()` and `list_messages_async()`.
+
     The event loop of an `async` test runs the callbacks.  A synchronous test of an asynchronous application enters its
     `TestClient` in a `with` statement, so that one loop lasts for the test.
 
