@@ -1,6 +1,7 @@
 """Decides which cluster a client belongs to, and remembers what it has done there.
 
-docs/build/shipping.md#cluster-identity has the rules.  Threads may share these objects: each change is one assignment.
+spec/core-protocol.md#what-the-libraries-do has the rules.  Threads may share these objects: each change is one
+assignment.
 """
 
 import re

@@ -20,7 +20,7 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
-/** Finds the endpoints of the client's cluster. docs/build/shipping.md#cluster-identity has the rules. */
+/** Finds the endpoints of the client's cluster. spec/core-protocol.md#what-the-libraries-do has the rules. */
 final class Membership {
     private static final System.Logger LOG = System.getLogger("assent.client");
     /** An idle client verifies its cluster's identity before it reports it. */
