@@ -105,7 +105,47 @@
  *       request gets another connection.
  * </ul>
  *
+ * <p>A rollback cannot undo changes to a table without transactions, such as MyISAM. The application gets its own exception, and
+ * the library logs what has stayed. If the transaction has already used the cluster, about one such rollback a minute also gets
+ * the outcome {@code HEURISTIC}.
+ *
+ * <h2>Connections, JPA and MyBatis</h2>
+ *
+ * <p>The pool for steps and callbacks has the settings of the application's {@code HikariDataSource} bean, and a name that ends
+ * in {@code -assent-1}. A step within a step uses a third pool. These pools open connections on demand, and close idle ones.
+ *
+ * <p>An unsaved change to an entity that a step or callback was given, or that a step has returned, fails the transaction. If a
+ * later step or the caller changes the row of a returned entity through JPA, the library copies the plain fields into that
+ * entity. It cannot do so for an update query or another service. After a step, Hibernate reads each row again before the caller
+ * first updates it, and fails if the row has changed.
+ *
+ * <p>The library clears MyBatis's local cache after a step, and its second-level cache when the caller ends.
+ *
+ * <h2>Meters and traces</h2>
+ *
+ * <p>With Micrometer, the library has these timers:
+ *
+ * <ul>
+ *   <li>{@code assent.steps} measures a step with its registration, or a callback. Its tags are {@code name}, {@code op} and
+ *       {@code outcome}. The operation is {@code step}, {@code confirm} or {@code cancel}, and the outcome is {@code success},
+ *       {@code refusal} or {@code failure}.
+ *   <li>{@code assent.calls} measures one attempt of a process's call. Its tags are {@code process}, {@code name} and
+ *       {@code outcome}.
+ *   <li>{@code assent.requests} measures a request to the cluster, with its repetitions. Its tags are {@code route} and
+ *       {@code outcome}, which is {@code OK} or the error's code.
+ * </ul>
+ *
+ * <p>The second pool has the meters {@code hikaricp.*} under its own name. In {@code http.server.requests}, callbacks have the
+ * {@code uri} <code>/assent/steps/{name}</code>.
+ *
+ * <p>With Micrometer Tracing or OpenTelemetry's API, requests to the cluster and rows of the outbox carry the thread's trace
+ * context. Callbacks, messages and processes continue that trace if the application accepts W3C's {@code traceparent}, as Spring
+ * Boot does by default. An {@code AssentClient} bean of your own finds only OpenTelemetry's context by itself.
+ *
  * <h2>The start</h2>
+ *
+ * <p>The starter leaves the application's executors and HTTP proxy settings as they are. It checks the private fields that it
+ * uses, fails if a field of Spring is missing, and warns if one of Hibernate is.
  *
  * <p>The application starts only if it meets these requirements:
  *
