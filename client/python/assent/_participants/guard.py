@@ -309,7 +309,14 @@ class AsyncGuard(BaseGuard):
 
 
 class Guard(BaseGuard):
-    """Makes a participant idempotent, and admits only calls that the nodes have signed.  Threads may share it."""
+    """Makes a participant idempotent, and admits only calls that the nodes have signed.  Threads may share it.
+
+    With SQLAlchemy, pass a block a session, a scoped session or a connection, and first end any earlier query with
+    `commit()` or `rollback()`.  At its end, the block runs `before_commit` and flushes.
+
+    In Django, the block is its alias's outermost `atomic()`, but it also works in a `TestCase`.  It fails with `Error`
+    after `set_rollback(True)`, or after a database error that was caught without an inner `atomic()`.
+    """
 
     create_table = make_blocking(AsyncGuard.create_table)
     enter = make_blocking_context(AsyncGuard.enter)

@@ -100,6 +100,19 @@ class Steps:
     The cluster records which step has failed, with the first line of its exception's message and of the innermost
     cause.  The values that a database quotes in its error are left out.
 
+    **Connections.**  Callers may hold every connection of the application's pool while they wait, so steps and
+    callbacks take theirs from elsewhere:
+
+    - A SQLAlchemy engine with a limited pool gets a copy of that pool, with the same size and listeners.
+      `engine.dispose()` closes both.
+    - A Django alias with `"pool"` uses the request's connection if that has no transaction, and otherwise one of a
+      second pool with the same options.
+    - Another Django alias uses the thread's connection, or in `atomic()` a second one, which stays open as long as the
+      first.
+
+    In Django, a step is its alias's outermost `atomic()`.  It fails with `Error` after `set_rollback(True)`, or after a
+    database error that was caught without an inner `atomic()`.  A step runs its hooks after its own commit.
+
     **Context.**  Without a declaration, callbacks get the step's `decimal` context, and in Django its time zone,
     language and schema of django-tenants.  A callback fails in another database than its step's, or with another
     `schema_translate_map`.

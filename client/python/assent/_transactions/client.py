@@ -384,6 +384,18 @@ class Client(BaseClient):
         With `decided_by`, a Django alias or a SQLAlchemy session, the block is part of that local transaction, whose
         commit decides.  `steps` then names the `Steps` of a session, unless it has the same engine.
 
+        A savepoint or a session undoes only the work on its own connection.  These programs would commit a part of
+        their work, so this block, like that of a guard, rolls back with `Error`:
+
+        - A savepoint rolls back around a step, `tx.register()`, or a joined request that may have written.  Make the
+          call afterwards.
+        - A savepoint rolls back around a write to another joined database.  Set one in each, or write in `outside()`.
+        - A session is closed with uncommitted changes, without an exception.  Call `commit()` or `rollback()`.
+        - An unjoined session has unflushed changes at the block's end.  Join it, or begin it in `outside()`.
+
+        The exception of a hook that runs after a commit reaches the application, and the commit stands.  `Error` and
+        `Refused` then arrive as the cause of a `RuntimeError`.
+
         A block with `decided_by` follows these rules:
 
         - It commits at its end, and refuses `session.commit()`.  Within `atomic()`, `ATOMIC_REQUESTS` or
