@@ -20,6 +20,7 @@ var safeMethods = []string{http.MethodGet, http.MethodHead, http.MethodOptions, 
 var errNoKey = errors.New("assent: set ASSENT_PROPAGATION_KEY, which signs the requests to other services")
 
 // Invitation is a request to another service within a transaction. Only the authors of transports need it.
+// Send the request with its Header and its Context, and give the response to End.
 type Invitation struct {
 	// Header has what the request must carry. It must not follow a redirect to another origin.
 	Header http.Header

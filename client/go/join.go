@@ -43,6 +43,7 @@ type Refusal struct {
 }
 
 // JoinedRequest is a request that takes part in its caller's transaction. Only the authors of transports need it.
+// Run the handler with its Context, and send the headers that Vote returns.
 type JoinedRequest struct {
 	// Context is the one for the handler.
 	Context context.Context

@@ -11,7 +11,8 @@ import (
 //
 // A *sql.Tx of the library belongs to a DB of its own, through which the library sees commits and savepoints. Its Stmt
 // therefore refuses a statement of the application's DB, with "statement from different database used". Use its
-// PrepareContext instead.
+// PrepareContext instead. For sqlc, pass the transaction to the generated New, also with emit_prepared_queries: the
+// queries of its Prepare work outside the library's transactions, but their WithTx does not work with those.
 func SQL(dialect Dialect, callers, steps *sql.DB) Database[*sql.Tx] {
 	begin := func(ctx context.Context, db *sql.DB, options *sql.TxOptions) (*sql.Tx, error) {
 		return db.BeginTx(ctx, options)

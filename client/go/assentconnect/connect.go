@@ -1,4 +1,7 @@
 // Package assentconnect lets the calls of Connect join transactions, in each of its protocols.
+//
+// It is for version 2 of Connect. Without interceptors, as with version 1, the service's Handler and Transport join the
+// calls of gRPC and the unary calls of Connect. A step in a call of gRPC-Web or in a stream of Connect then rolls back.
 package assentconnect
 
 import (

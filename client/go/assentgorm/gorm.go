@@ -17,6 +17,8 @@ var dialects = map[string]assent.Dialect{"postgres": assent.PostgreSQL, "mysql":
 // New returns a database whose transactions have the conditions, values, settings and plugins of db, like those of
 // db.Transaction. Steps run in the pool of steps, which may be db if its pool has no limit.
 //
+// The Transaction method of such a transaction takes a savepoint. A hook may call a step with tx.Statement.Context.
+//
 // New adds a plugin to db, so call it before other goroutines use db.
 func New(db, steps *gorm.DB) (assent.Database[*gorm.DB], error) {
 	dialect, isKnown := dialects[db.Name()]
