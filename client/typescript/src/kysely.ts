@@ -121,7 +121,7 @@ function beginTransaction<Tx>(dialect: Dialect, db: Kysely<Tx>, isolation?: Isol
 
 /**
  * Adapts Kysely. Steps and their callbacks run in the second instance, which needs a pool of its own. Give the size of
- * the first pool unless it is 10.
+ * the first pool unless it is 10. In a function's transaction, `transaction().execute()` takes a savepoint.
  */
 export function adaptKysely<Tx>(
   dialect: Dialect,

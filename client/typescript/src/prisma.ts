@@ -83,6 +83,9 @@ function extendClient(client: Client, watch: Watch): Client {
 /**
  * Adapts Prisma Client. Steps and their callbacks run in the second client, which needs a pool of its own. Give the
  * size of the first pool unless it is 10.
+ *
+ * Prisma's `timeout` and `maxWait` do not apply to the library's transactions. This adapter is for Prisma Client 7, and
+ * there is none for `@prisma/orm-postgres` of Prisma 8.
  */
 export function adaptPrisma<Given extends { $transaction: unknown }>(
   dialect: Dialect,

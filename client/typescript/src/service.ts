@@ -78,7 +78,7 @@ export class Service<Tx> {
    *
    * It responds with 401 unless the sender has the same propagation key, or `secrets` or `acceptsUnsigned` admits the
    * call. The action's result is the response. A payload that is not JSON arrives as a `Buffer`. Only a saga's step
-   * needs `compensate`.
+   * needs `compensate`, which gets the transaction and an object with the action's `argument` and `result`.
    */
   declareReceiver<A, R>(path: string, options: ReceiverOptions<Tx, A, R>): void {
     declareReceiver(this.#core, path, options as Receiver<Tx>);
@@ -108,7 +108,8 @@ export class Service<Tx> {
 
   /**
    * For Express, NestJS or `node:http`. It serves the calls of the cluster, and lets other requests join their callers' transactions.
-   * Add it before body parsers and authentication, because callbacks are signed instead.
+   * Add it before body parsers and authentication, because callbacks are signed instead. A request may pass it more
+   * than once.
    */
   readonly middleware = (request: IncomingMessage, response: ServerResponse, next: () => void): void => {
     serveRequest(this.#core, request, response, next);

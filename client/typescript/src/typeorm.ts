@@ -128,7 +128,12 @@ async function beginTransaction<Manager>(
   };
 }
 
-/** Adapts TypeORM. A function gets the `EntityManager`. Steps and their callbacks run in the second data source. */
+/**
+ * Adapts TypeORM. A function gets the `EntityManager`. Steps and their callbacks run in the second data source.
+ *
+ * A subscriber's `beforeTransactionCommit` is a part of the function, so it may send. An error of
+ * `afterTransactionCommit` is logged.
+ */
 export function adaptTypeorm<Manager>(callers: DataSource<Manager>, steps: DataSource<Manager>): Database<Manager> {
   checkPools(callers, steps);
   const dialect = DIALECTS[callers.options.type];
