@@ -91,7 +91,8 @@ type storedResult struct {
 //
 // The returned function needs the context of [Service.Transaction] or of a joined request, and returns
 // [ErrNoTransaction] otherwise. A failed step rolls that transaction back, even if its error is ignored. A step calls
-// no other step, and its requests join nothing. The library does not watch other connections.
+// no other step, and its requests join nothing. The library does not watch other connections, so declare a step that
+// writes to another database in a Service of that database.
 //
 // The argument and the result are copied through encoding/json. The step fails if its copy would lose anything, such as
 // an unexported field, or the last digits of a 64-bit number in an any. A time.Time keeps its zone, so every instance

@@ -21,6 +21,8 @@ type joiningTransport struct {
 //
 // A failed request prevents the commit, unless its service reports that it has run no step. Send a request that never
 // runs a step, such as a search, with the context of [Outside].
+//
+// An http.Client follows a redirect as usual. The new request carries the transaction only if its URL is listed too.
 func (c *Client) Transport(base http.RoundTripper, services ...string) (http.RoundTripper, error) {
 	if len(c.config.Keys) == 0 && !testing.Testing() { // assenttest gives the key later
 		return nil, errNoKey

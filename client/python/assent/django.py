@@ -190,6 +190,8 @@ def saga_step[F: Callable[..., Any]](
     `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an effect
     elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
 
+    Each of the functions is the outermost `atomic()` of its database.  `using` may be a function, which runs after the
+    variables of ASSENT_STEP_CONTEXT are restored.  The other options are those of `assent.Steps.saga_step()`, and
     `assent.Steps` has the rules for all steps.
     """
     options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)

@@ -58,7 +58,15 @@ def intercept[C: (httpx.Client, httpx.AsyncClient)](
 
     A response with an error status rolls the transaction back too, and the `Error` at the block's end has it as
     `status`.  If a service without XA databases has run no step for the request, you can commit without it: call
-    `raise_for_status()`, and catch its exception.
+    `raise_for_status()`, and catch its exception.  If a request fails without a response and you catch that
+    exception, the block's end raises `Error`.
+
+    httpx follows redirects only with `follow_redirects=True`.  At a redirect to a URL that is not listed, the
+    transaction's header is removed.  GET, HEAD and OPTIONS then follow the redirect without the transaction, and other
+    methods raise `Error`.  A 302 may lead to an error page, so it is a vote for the commit only from a valid form of
+    Django.
+
+    A called service in Python holds its response in memory until it has added the vote.
     """
     listed, is_async = Services(client, services or [client.base_url], key), isinstance(client, httpx.AsyncClient)
 

@@ -51,6 +51,8 @@ export class Service<Tx> {
    * A step may use only the transaction that it is given. It calls no other step, and its requests join nothing. The
    * library does not watch other connections. A failed step rolls its transaction back, even if you catch its error. So
    * does one that is not awaited, or that is still running at the transaction's timeout.
+   *
+   * Declare a step that writes to another database in a `Service` of that database.
    */
   declareStep<A, R, KeepsResult extends boolean = false>(
     name: string,

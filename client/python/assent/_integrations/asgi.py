@@ -162,7 +162,9 @@ class JoinMiddleware:
         steps    the declared steps of this service, whose callbacks it then serves
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
-        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
+        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**".  A route's
+                 own parameters, such as "{id}", match too.  Paths are compared decoded, without the root path or a
+                 trailing slash
         """
         self._required = RequiredPaths(required)
         self._app = app

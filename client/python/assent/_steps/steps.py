@@ -97,6 +97,10 @@ class Steps:
     - A step catches a deadlock of MariaDB or MySQL, which has undone all its work.
     - The function is an unbound method.  Use `steps.saga_step(compensate=api.refund)(api.charge)`.
 
+    The isolation level of a step and its callbacks is that of the engine or alias.  A callback does not overwrite
+    another transaction's change of an ORM's object.  It is rolled back instead, and repeated with that row locked.
+    This covers neither plain SQL nor the step itself.
+
     The cluster records which step has failed, with the first line of its exception's message and of the innermost
     cause.  The values that a database quotes in its error are left out.
 
@@ -141,7 +145,8 @@ class Steps:
         """database  a SQLAlchemy engine or sessionmaker, or a function that opens a session or a driver's connection
         url       at which the nodes reach any instance of this service; by default ASSENT_SERVICE_URL
         key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
-        context   variables, such as the tenant, that have the same values in a step's callbacks
+        context   variables, such as the tenant, that have the same values in a step's callbacks.  They must hold
+                  plain JSON, and are restored before the database is chosen
         table     the name of the guard table
         """
         self._database, self._url, self._key = database, url, key
@@ -175,6 +180,13 @@ class Steps:
         The first parameter of both functions gets a session or connection, which the caller does not pass.
         `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an
         effect elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
+
+        name                 the name under which the cluster stores the step; by default the function's
+        former_names         earlier names, whose callbacks it accepts until their transactions have ended
+        require_transaction  if False, a call without a transaction simply commits.  The confirm of a TCC step then
+                             runs in the same local transaction
+        timeout_ms           the limit for one call of a callback
+        database             the database of this step, in place of that of `Steps`
         """
         options = Options(name, former_names, always_compensate, require_transaction, timeout_ms)
         return lambda function: self._declare(function, {"cancel": compensate}, options, database)

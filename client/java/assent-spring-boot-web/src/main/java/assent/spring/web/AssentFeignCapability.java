@@ -19,7 +19,11 @@ import java.util.stream.Stream;
 
 /**
  * Makes the requests that an OpenFeign client sends within a transaction part of it. Spring Cloud adds this bean to each
- * {@code @FeignClient}; pass it to {@code Feign.builder().addCapability()} for others.
+ * {@code @FeignClient}; pass it to {@code Feign.builder().addCapability()} for others, and to a client that inherits no
+ * configuration.
+ *
+ * <p>List a client in {@code assent.propagation.services} by its {@code url}, or as {@code http://NAME} if it is load-balanced. A
+ * circuit breaker must not change the thread. {@link AssentHttpInterceptor} has the rules for redirects.
  */
 public final class AssentFeignCapability implements Capability {
     /** Feign's clients send these as they are, but {@link URI} refuses them. */

@@ -14,7 +14,34 @@ import org.springframework.http.client.ClientHttpRequestExecution;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.http.client.ClientHttpResponse;
 
-/** Makes the requests that a {@code RestClient} or {@code RestTemplate} sends within a transaction part of it. */
+/**
+ * Makes the requests that a {@code RestClient} or {@code RestTemplate} sends within a transaction part of it.
+ *
+ * <p>The starter adds this bean to clients that are beans or come from Spring Boot's builders, and to the
+ * {@code @ImportHttpServices} clients of Spring Boot 4. Add it to other instances yourself, and keep it if you replace the list
+ * of interceptors. It runs before your interceptors, which must not change the path or query that it has signed.
+ * {@code WebClient} beans and builders refuse a listed service within a transaction.
+ *
+ * <p>If a request fails and its exception leaves the transaction, the application gets that exception. If the application catches
+ * it, and the request may have run a step, the commit throws {@code UnexpectedRollbackException}.
+ *
+ * <h2>Redirects</h2>
+ *
+ * <p>Within a transaction, {@code RestClient}, {@code RestTemplate} and OpenFeign follow a redirect only within its origin, and
+ * return any other to the application. That holds for all HTTP clients that Spring has a request factory for, unless another
+ * interceptor wraps this one. A Spring service responds with 409 in place of a redirect to another origin, because the client
+ * would take the signed header there.
+ *
+ * <p>Many Java clients follow a redirect with the old header, so a Spring service appends {@code assent-redirect} or
+ * {@code assent-vote} to a {@code Location} within the service. If a gateway or a Python service redirects, set
+ * {@code spring.http.clients.redirects=dont-follow}, which in Spring Boot 3.5 is {@code spring.http.client.redirects}, and send
+ * the second request yourself.
+ *
+ * <h2>The called service</h2>
+ *
+ * <p>A servlet filter joins the request, and holds the response in memory until it has added the vote. Its order is
+ * {@code Ordered.HIGHEST_PRECEDENCE + 10}, before Spring Security. WebFlux does not join.
+ */
 public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor {
     private final HttpPropagation propagation;
     private final List<String> services;

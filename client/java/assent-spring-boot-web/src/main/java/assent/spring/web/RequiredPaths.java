@@ -10,7 +10,10 @@ import java.util.stream.Stream;
 import org.springframework.util.AntPathMatcher;
 import org.springframework.util.StringUtils;
 
-/** The paths that accept a request only within its caller's transaction: {@code assent.propagation.required}. */
+/**
+ * The paths that accept a request only within its caller's transaction: {@code assent.propagation.required}, which needs
+ * {@code assent.propagation.join}. Paths are compared decoded, without the context path, matrix parameters or a trailing slash.
+ */
 public final class RequiredPaths {
     private final AntPathMatcher matcher = new AntPathMatcher();
     private final List<String> patterns;

@@ -8,8 +8,9 @@
  * <p>A step is a separate transaction on another connection than its caller's. Each call has a new local transaction and entity
  * manager, in which {@code @Transactional} methods take part. Its connection lacks the caller's session variables, and the
  * caller's {@code lastval()} does not show its ids. The steps and requests that it makes belong to the caller's global
- * transaction. A step that declares no isolation level inherits the caller's {@code REPEATABLE_READ} or {@code SERIALIZABLE}, and
- * so do its callbacks. Its name has up to 100 letters, digits and {@code ._-}, and is unique in the service.
+ * transaction. {@code @Transactional} on a step sets the isolation level of the step and its callbacks. A step that declares none
+ * inherits the caller's {@code REPEATABLE_READ} or {@code SERIALIZABLE}, and so do its callbacks. Its name has up to 100 letters,
+ * digits and {@code ._-}, and is unique in the service.
  *
  * <p>A step fails by throwing. It also fails if it returns an exception, a {@code ProblemDetail}, a {@code ResponseEntity} or
  * {@code HttpStatus} that is not 2xx, or a {@code false} that no callback takes. Any other return is a success.
@@ -21,14 +22,15 @@
  *   <li>Let exceptions pass. {@code noRollbackFor} cannot keep a failed step's writes, and a caught SQL error may have undone
  *       earlier work.
  *   <li>Write to one database, on the step's own thread. A write to another pool fails the step. Methods with
- *       {@code REQUIRES_NEW} or {@code NOT_SUPPORTED} may write anywhere, and are not undone.
+ *       {@code REQUIRES_NEW} or {@code NOT_SUPPORTED} may write anywhere, and are not undone. Sequences and locks need no such
+ *       method.
  *   <li>Do not share rows between a step and its caller. A step that needs its caller's lock waits until its timeout, and a
  *       caller at {@code REPEATABLE READ} keeps its older snapshot.
  *   <li>Set a timeout in the caller. A step's own {@code timeout} does not apply.
  *   <li>Let no aspect skip or repeat the method, or change its arguments. An outer aspect that rejects the result does not undo
  *       the step.
  *   <li>A call without a transaction throws {@code IllegalTransactionStateException}, unless the step declares that it requires
- *       none.
+ *       none. Such a call simply commits, and runs none of the step's callbacks.
  * </ul>
  *
  * <h2>Callbacks</h2>
@@ -39,6 +41,9 @@
  *
  * <p>A callback returns {@code void} or {@code boolean}. If it throws or returns {@code false}, it is rolled back, logged and
  * repeated. A failed {@code afterCommit()} is logged too, but its work has committed and the repetition skips it.
+ *
+ * <p>A callback does not overwrite another transaction's change of a JPA entity. It is rolled back instead, and repeated with
+ * that row locked. This covers neither plain SQL nor the step itself.
  *
  * <p>The filter that serves {@code /assent/steps/NAME} precedes Spring Security and {@code assent.propagation.required}, and
  * method security does not apply. Callbacks get the locale and time zone of {@code LocaleContextHolder} without a declaration,
