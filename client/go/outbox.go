@@ -31,7 +31,8 @@ type message struct {
 // SendOption changes one call of Service.Send.
 type SendOption func(*message)
 
-// Key sets the ordering key, of up to 128 bytes. Messages with one key are delivered in the order of their commits.
+// Key sets the ordering key, of up to 128 bytes without control characters. Messages with one key are delivered in
+// the order of their commits.
 func Key(key string) SendOption { return func(m *message) { m.key = &key } }
 
 // Header adds a header, such as Content-Type.
@@ -51,7 +52,11 @@ func Independent() SendOption { return func(m *message) { m.isIndependent = true
 func Revocation() SendOption { return func(m *message) { m.isRevocation = true } }
 
 // Send delivers payload to url if and only if tx commits. The payload is sent as JSON, unless it is a []byte; nil
-// with a key is a tombstone. The transaction need not be one that the library has begun.
+// with a key is a tombstone.
+//
+// Outside steps, callbacks and consumers, tx may be a transaction that the application has begun. The message then
+// follows that commit alone, even in a joined request. On MariaDB and MySQL, call Send after such a transaction has
+// taken its locks, because the message gets its position at once.
 //
 // The message of a step waits until the global transaction commits, or within a process until its call does. If it is
 // discarded instead, so are the compensation's messages to the same URL, unless a later message of their key has left.

@@ -141,7 +141,11 @@ export class Service<Tx> {
 
   /**
    * Delivers `payload` to `url` if and only if `tx` commits. It is sent as JSON, unless it is a `Uint8Array`; null with
-   * a key is a tombstone.
+   * a key is a tombstone. A key has no control characters. The library's commit waits for each send, and fails if a
+   * send does.
+   *
+   * `tx` may also be a transaction that the application has begun; see `withOutbox()`. The message then follows that
+   * commit alone, even in a joined request.
    *
    * The message of a step waits until the global transaction commits. If that rolls back, it is discarded, and so are
    * its compensation's messages to the same URL, unless a later message of their key has left. See `revocation`.
@@ -152,7 +156,11 @@ export class Service<Tx> {
 
   /**
    * Runs the body of a transaction that the application has begun. It waits for the sends in `tx`, and orders their
-   * messages by the commit, which must come next.
+   * messages by the commit, which must come next. On MariaDB and MySQL, a message with a key requires it.
+   *
+   * ```ts
+   * await db.transaction((tx) => service.withOutbox(tx, () => placeOrder(tx)));
+   * ```
    */
   withOutbox<T>(tx: Tx, work: () => Promise<T>): Promise<T> {
     return this.#outbox.runBatch(tx, work);

@@ -276,7 +276,11 @@ class AsyncOutbox(BaseOutbox[AsyncClient]):
         If a step or try has sent such a message, its undo's messages to the same URL are discarded too, unless a later
         message of their key has left.  Without a key their xid is empty.  The undo's messages to another URL are parked
         for an operator, unless they are `independent`, or a `revocation`, which counts as one to the same URL.
-        Other keywords are further fields of a message, such as `headers`.
+        Other keywords are further fields of a message, such as `headers` and `delay_ms`.
+
+        A key has up to 1,024 bytes.  Bytes are delivered as they are, and any other key as its text in UTF-8.  The row
+        is written to a session's default bind.  In a mapper event such as `after_insert`, pass
+        `object_session(target)`.
         """
         declared = fields.pop("independent", False), fields.pop("revocation", False)
         message = create_message(url, payload, key, fields)

@@ -390,12 +390,18 @@ public final class Guard {
         return isFirst(enter(connection, delivery), delivery);
     }
 
-    /** As {@link #consumeMessage(String, UnaryOperator, Effect)}, with an id that no other message of the consumer has. */
+    /**
+     * As {@link #consumeMessage(String, UnaryOperator, Effect)}, with an id that no other message of the consumer has. Pass the
+     * header {@code Assent-Message-Id}, and not {@code id}, which distinct events of an outbox may share.
+     */
     public boolean consume(String consumer, String id, Effect effect) throws SQLException {
         return consumeMessage(consumer, name -> id, effect);
     }
 
-    /** The same in the caller's open transaction: do the work only if this returns true. */
+    /**
+     * The same in the caller's open transaction: do the work only if this returns true. A {@code @Transactional} listener that
+     * calls it needs {@code rollbackFor = Exception.class}, or a checked exception commits the record without the work.
+     */
     public static boolean consume(Connection connection, String consumer, String id) throws SQLException {
         return consumeMessage(connection, consumer, name -> id);
     }

@@ -22,6 +22,9 @@ import java.util.function.Function;
 /**
  * Sends messages from inside the open transactions of a registered database, as rows of its outbox table. It is thread-safe.
  * With Spring, use {@code assent.spring.Outbox}, which makes these calls at the right times.
+ *
+ * <p>Create one writer, and take a {@link #batch} from it for each transaction. Call the batch's {@code send()} for each message,
+ * its {@code beforeCommit()} just before the commit, and its {@code afterCompletion()} after any end.
  */
 public final class OutboxWriter {
     static final System.Logger LOG = System.getLogger("assent.client");

@@ -43,6 +43,14 @@ import org.springframework.util.function.SingletonSupplier;
 /**
  * Sends messages from inside a Spring transaction: each is delivered if and only if that transaction commits. The
  * property {@code assent.outbox-resource} defines this bean for the primary data source. It is thread-safe.
+ *
+ * <p>It works with the transaction managers of JDBC, JPA and Hibernate, and with assent's JTA manager. It needs the data source
+ * of the transaction's own manager, so declare a further bean for another data source. Give {@code REQUIRES_NEW} to a method
+ * that a transactional event listener calls, because the listener's transaction has ended.
+ *
+ * <p>The application's {@code ObjectMapper} bean writes the JSON of a payload, or the library's own mapper if there is none. A
+ * {@code byte[]} or {@code ByteBuffer} is delivered as it is, as {@code application/octet-stream}. A key has up to 1,024 bytes: a
+ * {@code byte[]} or {@code ByteBuffer} is delivered as it is, and any other object as its text in UTF-8.
  */
 public class Outbox implements ApplicationContextAware, SmartInitializingSingleton, ProcessRows {
     private static final System.Logger LOG = System.getLogger("assent.spring");
@@ -98,6 +106,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     /**
      * The same with any options of a step. With {@code independent}, it does not wait for the saga or TCC that it is sent in.
      * With {@code revocation}, a compensation's message is discarded with that of its step, although its URL differs.
+     * An example is {@code send(key, Step.of("event", url, payload).option("independent", true))}. After {@code Guard.enter()},
+     * name the transaction for which the message must wait with the option {@code parent}.
      */
     public String send(Object key, Step step) {
         Engine jta = Engine.findEngine(dataSource);
