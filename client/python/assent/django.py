@@ -253,6 +253,20 @@ class JoinMiddleware:
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.  There it also
     tells the cluster the outcome of a transaction with `decided_by`.
 
+    WSGI and ASGI both work, as do ATOMIC_REQUESTS, authentication and the CSRF check.  A joined XA request is the
+    outermost `atomic()` of the aliases in ASSENT_DATABASES, so the view's own blocks are only savepoints:
+
+    - `atomic(durable=True)` fails.
+    - An `async` view must write through `sync_to_async()` in its default mode.
+    - `SET LOCAL` ends with its `atomic()`.  Setting an isolation level fails or has no effect.
+    - To catch a database error, put an `atomic()` with a savepoint around the statement, except around `create()`.
+    - The first 20 `atomic()` blocks fail at their end if they violate a deferred constraint.  Otherwise the vote fails.
+    - The vote fails if the view has used PostgreSQL's `NOTIFY` or a temporary table, which cannot be prepared.
+    - A retry after a deadlock in MariaDB or MySQL fails.  Repeat the caller's transaction instead.
+    - A write to another database is refused, unless a nested `transaction()` joins that database.
+    - A response with 2xx fails after an exception, or after Django has silently rolled back its outermost `atomic()`.
+      Respond with an error status.
+
     The `on_commit()` hooks of a joined XA request run after the caller's commit, in another thread with the request's
     context variables.  Their exceptions are logged, and a graceful shutdown waits for them.  They are skipped, with a
     logged error, if the outcome is heuristic or stays unknown for two minutes.

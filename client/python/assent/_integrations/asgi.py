@@ -139,8 +139,21 @@ class JoinMiddleware:
     The response to any other request waits for the end of the blocks that are still open.  A `Refused` that leaves
     the handler, such as that of a step, becomes the response.
 
-    In a joined request, all sessions of one of the `engines` share the connection of an XA branch:
+    It works with FastAPI and Starlette.  `engines` has SQLAlchemy engines by their registered names, all synchronous
+    or all for asyncio.  `client` and `key` replace the environment variables.  `required` lists the paths that refuse
+    a request without a transaction, such as "/items/*/take".
 
+    In a joined request, all sessions of one of the `engines` share the connection of an XA branch, and so do
+    `engine.begin()` and `engine.connect()`:
+
+    - Dependencies and background tasks end before the vote.
+    - A session's `after_commit` listener is refused, because the request commits later.
+    - `SET LOCAL` and execution options end with their session.  Setting an isolation level fails or has no effect.
+    - The vote fails if a deferred constraint is violated, or if the handler has used PostgreSQL's `NOTIFY` or a
+      temporary table, which cannot be prepared.
+    - A retry after a deadlock in MariaDB or MySQL fails.  Repeat the caller's transaction instead.
+    - A write to another database is refused, unless a nested `transaction()` joins that database.
+    - A response with 2xx after an exception fails.  Respond with an error status.
     - Remove scoped sessions after the request.
     - Do not cancel a statement, as with `asyncio.timeout()`, because SQLAlchemy then closes the connection.  Use the
       database's statement timeout instead.

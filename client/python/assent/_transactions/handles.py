@@ -41,6 +41,11 @@ class AsyncTransaction(BaseTransaction):
           skips them there.  Only a joined request runs Django's hooks, after its caller's commit.
         - The library closes the connection if it is broken, holds a prepared MySQL branch, or is interrupted in a
           statement of the library.
+        - Lock waits, and all PostgreSQL statements, end within two seconds of the transaction's deadline.
+        - Only a joined database delays its hooks until the commit.  A step uses a second connection.
+        - `transaction()` refuses to begin within a local transaction that has written.
+        - Another service may take part with `transaction(parent=xid)`, whose nested block ends as PREPARING.  A block
+          can also take locks with `lock()`, and add TCC branches with `register()`.
         """
         if self._mode == "TCC":
             raise ValueError("join() needs the mode XA or AT, and a transaction without decided_by")

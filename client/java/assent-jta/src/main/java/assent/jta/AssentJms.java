@@ -23,9 +23,12 @@ public final class AssentJms {
     /**
      * Returns a pool whose sessions join the transaction in which they are created. Without one, they have the requested mode.
      *
+     * <p>Within a JTA transaction, a session's {@code rollback()} marks that transaction as rollback-only.
+     *
      * <p>Outside a JTA transaction, a transacted session sends and acknowledges at its own {@code commit()}. Such sessions
      * are not pooled, so keep one for many messages. The XA connections of ActiveMQ Classic have no local transactions, so
-     * they refuse a session that is transacted or acknowledges by itself.
+     * they refuse a session that is transacted or acknowledges by itself. The starter sets ActiveMQ's {@code xaAckMode} to 1
+     * unless it is set, so that sessions also work outside transactions.
      *
      * @param resource the broker's name in the cluster, registered with the kind {@code application}
      */

@@ -29,7 +29,21 @@ import javax.sql.XADataSource;
  *
  * <p>Only the methods that this class declares are part of the API.
  *
+ * <p>The manager is built on Apache Geronimo, with Agroal pools, and is not certified. It is tested with plain JTA,
+ * {@code JdbcTemplate} and Hibernate, and with the broker Artemis.
+ *
  * <h2>Commits and rollbacks</h2>
+ *
+ * <p>A single writer commits in one phase, without the cluster. A branch that writes through {@code postgres_fdw} cannot
+ * prepare, and must be the only writer.
+ *
+ * <p>If the cluster is unreachable at the start, transactions wait during the first 10 seconds. After that time, only
+ * transactions with one writer commit until the cluster responds.
+ *
+ * <p>Before the first prepare, the library verifies that the connection leads to the registered database. If it does not,
+ * the transaction rolls back, and the error names the remedy. On PostgreSQL the library compares server and database, and
+ * checks that the registered user can finish the branch. On MariaDB and MySQL it compares the database's identity, or warns
+ * if it may not read {@code assent_database}.
  *
  * <p>A commit or rollback completes even if the thread was interrupted before it. An interrupt during a commit may turn it
  * into a rollback.
@@ -74,7 +88,8 @@ public final class AssentJta extends TransactionEngine
      *
      * <p>Within a transaction, {@code Connection.setTransactionIsolation()} throws after the branch's first statement.
      * {@code commit()}, {@code rollback()} and their SQL throw too. After a refused rollback, or a script that contains a
-     * commit or a rollback, the transaction can only roll back.
+     * commit or a rollback, the transaction can only roll back. Savepoints work on PostgreSQL, MariaDB and MySQL, and
+     * each covers one database.
      *
      * <p>A returned connection is reset. Unfinished work is rolled back, and auto-commit, the isolation level, the
      * read-only flag, the schema, the catalog, the holdability, the network timeout, the search path and the PostgreSQL

@@ -47,18 +47,78 @@ import org.springframework.util.ReflectionUtils;
  * Spring's JTA transaction manager on an {@link AssentJta}. It also applies a transaction's isolation level, joins the entity
  * manager of open-in-view, and keeps the meaning of {@code readOnly} in a joined request.
  *
+ * <h2>Spring Boot</h2>
+ *
+ * <p>When the starter provides JTA and the pools, the following holds:
+ * <ul>
+ * <li>An entry of {@code assent.datasources} is a bean with its name, so choose a name that no other bean has. An entry
+ *     with the same URL and user as {@code spring.datasource} replaces that data source.
+ * <li>Without a URL, {@code spring.datasource} is Spring Boot's embedded database, unless you exclude that
+ *     auto-configuration.
+ * <li>Of {@code spring.datasource.hikari}, {@code maximum-pool-size} applies. Settings that affect statements, such as
+ *     {@code schema}, are refused, and the rest are ignored.
+ * <li>A primary HikariCP bean fails the start, and so does a {@code Guard} bean on a data source that is no pool of
+ *     assent. JPA and {@code JdbcTemplate} need one primary bean: add {@code @Primary} to a pool of assent, or set
+ *     {@code assent.datasources.NAME.primary}.
+ * <li>Your own {@code TransactionManager} fails the start, because it would replace the starter's. To have both, add a
+ *     {@code @Primary} bean {@code new AssentTransactionManager(jta)}.
+ * <li>Flyway may have its own {@code spring.flyway.user}. A schema that has only tables named {@code assent_*} counts as
+ *     empty, so all migrations run, also with {@code baseline-on-migrate}. That needs Spring Boot's migration at the start,
+ *     without a {@code FlywayMigrationStrategy}.
+ * <li>{@code @DataJpaTest} uses the pools and JTA only with {@code @AutoConfigureTestDatabase(replace = NONE)}.
+ * <li>H2 2.5, which Spring Boot 4.2 selects, cannot roll back the prepared transaction of a closed connection. For XA on
+ *     H2, set {@code h2.version} to 2.3.232. Use H2 only for tests, because it rolls back prepared branches when its pool
+ *     closes.
+ * <li>The starter binds the Micrometer meters {@code assent.jta.*} and {@code assent.connections.*}.
+ * </ul>
+ *
  * <h2>Transaction attributes</h2>
  * <ul>
+ * <li>The {@code isolation} of a transaction applies to all its databases.
  * <li>A method within a step or a guard's effect runs at the isolation level of that transaction. Put the level on the
  *     step, or use a static method of {@code Guard}.
  * <li>{@code REQUIRES_NEW} does not see the suspended transaction's writes. Without a {@code timeout}, it gets the timeout
  *     of the suspended transaction if that is longer than the default.
- * <li>{@code NESTED}, which Spring Boot uses for jOOQ's {@code transaction()}, is refused within another transactional
- *     method. As the outermost method of a joined request, step, callback or effect, it takes part like {@code REQUIRED}.
+ * <li>{@code NESTED}, which Spring Boot uses for jOOQ's {@code transaction()}, sets no savepoint, and is refused within
+ *     another transactional method. As the outermost method of a joined request, step, callback or effect, it takes part
+ *     like {@code REQUIRED}.
+ * </ul>
+ *
+ * <h2>Joined requests</h2>
+ *
+ * <p>A request that joins its caller's transaction runs in one JTA transaction:
+ * <ul>
+ * <li>After each outermost {@code @Transactional} method, {@code BEFORE_COMMIT} listeners run, and Hibernate and MyBatis
+ *     flush. Without open-in-view, the next method has an empty persistence context. A change of an entity outside such a
+ *     method is refused.
+ * <li>{@code isolation} fails once a database has been used, and so does {@code NEVER}. In place of a method's
+ *     {@code timeout}, the caller's remaining time applies, up to {@code assent.transaction-timeout}.
+ * <li>{@code afterCompletion()} gets {@code STATUS_UNKNOWN}, because the decision comes later.
+ * <li>An asynchronous handler fails, with a heuristic outcome.
+ * <li>A client that follows a handler's 303 after an XA write fails, because its {@code GET} would miss the write.
+ * </ul>
+ *
+ * <p>For other frameworks, {@link assent.jta.AssentPropagation} implements the calling and the joining side.
+ *
+ * <h2>Declared steps</h2>
+ *
+ * <p>Steps also work within a JTA transaction, with these differences:
+ * <ul>
+ * <li>The starter must provide the pool and the transaction manager, or the application does not start.
+ * <li>A caller's own writes are an XA branch. Register that database, name it in {@code assent.datasource-resource} or
+ *     {@code assent.datasources}, and run {@code assentctl resource test}.
+ * <li>Steps share their callers' pool, and one step at a time may exceed a full pool's limit.
+ * <li>On MariaDB and MySQL, let the caller write to {@code assent_branch} in its database. Otherwise even a rollback to a
+ *     savepoint that was set after a step fails the commit.
+ * <li>A step that is called without its proxy, as on {@code this}, throws at its first SQL statement.
  * </ul>
  *
  * <h2>Hibernate</h2>
  * <ul>
+ * <li>Hibernate finds the manager by itself, also without Spring. The JTA platform of another manager is refused.
+ * <li>A flush that fails at the commit throws {@code UnexpectedRollbackException}, with Spring's exception, such as
+ *     {@code OptimisticLockingFailureException} or {@code DataIntegrityViolationException}, among its causes. Call
+ *     {@code flush()} to get that exception itself.
  * <li>The entity manager of open-in-view joins each transaction, and then also writes the entities that were changed
  *     before that transaction. {@code REQUIRES_NEW} and {@code NOT_SUPPORTED} have their own entity manager within a
  *     transaction and in its listeners and synchronizations.
@@ -77,7 +137,7 @@ import org.springframework.util.ReflectionUtils;
  * <p>Spring keeps a transaction's first connection. After a change of target, other than to or from a read-only replica, a
  * query is therefore refused, and a write rolls the transaction back. With Hibernate, call {@code flush()} and
  * {@code clear()} before the change: if the router is an {@code AbstractRoutingDataSource}, a persistence unit bean
- * refuses to write an entity to another database.
+ * refuses to write an entity to another database. For a transfer between shards, use the pools' own beans.
  */
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     /** The resource of a joined request, a step or an effect that is the status of its latest outermost method. */
