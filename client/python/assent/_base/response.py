@@ -17,7 +17,7 @@ class UnsuccessfulResponse(Exception):
 
 
 def classify_response(status: int, body: object) -> Result:
-    """As the coordinator does (docs/modes/participants.md), except that 202 accepts the work."""
+    """As the coordinator does (spec/participant-protocol.md), except that 202 accepts the work."""
     if isinstance(body, bytes):
         text = body.strip().decode(errors="replace") if b"FAILURE" in body or b"ONGOING" in body else ""
         try:

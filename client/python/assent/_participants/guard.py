@@ -142,6 +142,10 @@ class AsyncGuard(BaseGuard):
         the block rolls back, and the writes of a call that is not the first are discarded.  The refusal of an action or
         try is recorded, so that a delayed copy of the call cannot succeed.
 
+        The guard's own statuses are 401 for a bad signature, 400 for bad headers, and 409 for a late or conflicting
+        call.  Signatures verify under the path prefix in `SCRIPT_NAME` or `root_path`.  For another prefix, use
+        `assent.Request(..., prefix="/bank")`.
+
         `connection` may be a function that opens a driver's connection.  The block finds it in `call.connection`.
 
         The function may also return a context manager, as `pool.connection` does.  The guard closes or returns that

@@ -10,7 +10,7 @@ import java.util.Objects;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 
-/** Version 3 of the header {@code Assent-Signature}; docs/modes/participants.md specifies it. */
+/** Version 3 of the header {@code Assent-Signature}; spec/participant-protocol.md specifies it. */
 final class Signature {
     private static final long TOLERANCE_MS = 300_000;
     private static final Pattern TIME = Pattern.compile("[0-9]{1,18}");
