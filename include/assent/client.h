@@ -456,7 +456,7 @@ int assent_txn_status(struct assent_client *client, const char *xid, char *statu
 int assent_txn_wait(struct assent_client *client, const char *xid, uint32_t wait_ms, char *status,
                     size_t status_size);
 
-/* What is to become of a branch that is found prepared (docs/operate/repairs.md#heuristic-outcomes). */
+/* What is to become of a branch that is found prepared (docs/operate/repairs.md#the-recovery-rule). */
 enum assent_decision {
     ASSENT_DECISION_WAIT = 0, /* undecided: ask again later */
     ASSENT_DECISION_COMMIT = 1,
