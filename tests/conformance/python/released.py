@@ -18,8 +18,9 @@ from services import World  # noqa: E402
 COMMIT = "1c3d7f3e"
 
 
-def extract_library(folder):
-    archive = subprocess.run(["git", "archive", f"{COMMIT}:client/python"], cwd=HERE.parents[2], capture_output=True, check=False)
+def extract_service(folder):
+    archive = subprocess.run(["git", "archive", COMMIT, "client/python", "tests/conformance/python"], cwd=HERE.parents[2],
+                             capture_output=True, check=False)
     if archive.returncode != 0:
         print(f"SKIPPED: needs the git history with the commit {COMMIT}")
         sys.exit(77)
@@ -29,7 +30,7 @@ def extract_library(folder):
 def main():
     build = Path(sys.argv[1]).resolve()
     with tempfile.TemporaryDirectory() as folder:
-        extract_library(folder)
+        extract_service(folder)
         commands = {"new": json.loads(subprocess.check_output([HERE / "prepare", build])),
                     "old": json.loads(subprocess.check_output([HERE / "prepare", build, folder]))}
         isolate_network()
