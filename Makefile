@@ -145,7 +145,7 @@ check: configure-dev ## run the unit and state machine tests (under two minutes 
 test: configure-dev ## run the unit tests, the fuzzers' corpora, the manual's checks, short simulations and a few real clusters (under five minutes once built)
 	$(call run_pass,-L '^quick$$')
 
-test-integration: build-plain build-thread ## run the other tests: clusters under faults, each database, threads, the libraries, brokers, the console and earlier releases
+test-integration: build-plain build-thread ## run the other tests: more simulations, clusters under faults, each database, threads, the libraries, brokers, the console and earlier releases
 	$(call run_pass_with_threads,-LE '^(quick|slow)$$')
 
 # The part of `make test-integration` that needs only a compiler, Python and database servers.

@@ -1,9 +1,11 @@
 # Sorts the registered tests into the passes of the Makefile.  `make test` runs those with the label quick,
 # `make test-slow` those with the label slow, and `make test-integration` all others.
 
-set(quick_labels unit fuzz docs sim)
-# Real nodes and databases.  All of `make test` must stay within five minutes on two cores, with the sanitizers.
-set(quick_tests test_failover test_exactly_once test_xa_failover test_cluster_databases interface_every_route)
+set(quick_labels unit fuzz docs)
+# Simulations, and real nodes and databases.  All of `make test` must stay within five minutes on two cores, with the
+# sanitizers.
+set(quick_tests sim_processes sim_restores test_failover test_exactly_once test_xa_failover test_cluster_databases
+    interface_every_route)
 
 # Sets `result` to the folder and all folders below it.
 function(assent_list_folders result folder)
