@@ -239,7 +239,7 @@ static void malformed_claims_begin_nothing(void **state)
     char *end = stpcpy(more, ",'claims':'a.1");
     for (int i = 0; i < 32; i++)
         end = stpcpy(end, ",a.1");
-    strcpy(end, "'");
+    (void)stpcpy(end, "'");
     assert_int_equal(register_step(h, XID, "a", more), ASSENT_INVALID);
     stands(h, XID, "");
 }
