@@ -31,8 +31,8 @@ static const struct field member_fields[MEMBER_FIELDS + 1] = {
                      .words = STEP " " CONCLUDE " " ROLLBACK " " START " " ADVANCE},
     [MEMBER_BODY] = {.name = "body", .kind = FIELD_JSON},
     [MEMBER_KEY] = {.name = "idempotencyKey", .kind = FIELD_TEXT, .max = ASSENT_KEY_BYTES_MAX},
-    [MEMBER_TRACEPARENT] = {.name = "traceparent", .kind = FIELD_TEXT},
-    [MEMBER_TRACESTATE] = {.name = "tracestate", .kind = FIELD_TEXT},
+    [MEMBER_TRACEPARENT] = {.name = "traceparent", .kind = FIELD_TEXT, .max = ASSENT_BODY_BYTES_MAX},
+    [MEMBER_TRACESTATE] = {.name = "tracestate", .kind = FIELD_TEXT, .max = ASSENT_BODY_BYTES_MAX},
 };
 
 const struct field request_batch_fields[] = {
