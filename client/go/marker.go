@@ -23,6 +23,9 @@ const (
 	stateSentInCall = stateCompensated // only of the first
 )
 
+// hasDestinations is the token of the first marker. A step that ran on release 0.7 has 0, and no second marker.
+const hasDestinations = 1
+
 func (k rowKey) makeSentMarker() rowKey { return rowKey{k.xid, k.branch + "!sent"} }
 
 func (k rowKey) makeDestinationMarker(url string) rowKey {
@@ -50,7 +53,7 @@ func (l *local[Tx]) linkStepMessage(ctx context.Context, m *message) error {
 		branch, state = callPrefix+branch, stateSentInCall
 	}
 	m.parent, m.parentBranch = &l.key.xid, &branch
-	_, err := l.put(ctx, l.key.makeSentMarker(), row{state: state})
+	_, err := l.put(ctx, l.key.makeSentMarker(), row{state: state, token: hasDestinations})
 	if err == nil {
 		_, err = l.put(ctx, l.key.makeDestinationMarker(m.url), row{state: stateSent})
 	}
@@ -63,7 +66,7 @@ func (l *local[Tx]) linkCompensationMessage(ctx context.Context, m *message) (is
 		return true, err
 	}
 	prefix := undoPrefix
-	if !m.isRevocation {
+	if !m.isRevocation && sent.token == hasDestinations {
 		destination, err := l.put(ctx, l.key.makeDestinationMarker(m.url), row{state: stateBarred})
 		if err != nil {
 			return false, err

@@ -27,6 +27,20 @@ def a_revocation_is_discarded_with_the_message_of_its_step(shop, _):
 
 
 @add_to(ALONE, is_exclusive=True)
+def a_step_that_has_recorded_no_destination_is_revoked(shop, id):
+    """Its markers are made those of release 0.7 before the compensation runs."""
+    def forget_destination(request):
+        rows = f"xid like '{shop.world.find_xid(id)}%' and branch like"
+        shop.execute(f"delete from assent_branch where {rows} '!to:%'")
+        shop.execute(f"update assent_branch set token = 0 where {rows} '%!sent'")
+        return shop.gateway.forward(request)
+
+    with shop.gateway.intercept("/assent/steps/book", forget_destination):
+        check(undo_sending_step(shop, id), [])
+    check((shop.world.await_end(id), shop.world.outside.find(id)), ("ROLLED_BACK", []))
+
+
+@add_to(ALONE, is_exclusive=True)
 def the_message_of_a_compensation_to_another_destination_is_parked(shop, _):
     for is_unkeyed in True, False:
         id, outside = draw_id(), shop.world.outside

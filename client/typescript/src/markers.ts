@@ -9,6 +9,8 @@ type Parent = readonly [string | null, string | null];
 export const NO_PARENT: Parent = [null, null];
 /** The states of a marker. */
 const [SENT, SENT_IN_CALL] = [STATE.confirmed, STATE.compensated];
+/** The token of the first marker. A step that ran on release 0.7 has 0, and no marker of its destination. */
+const HAS_DESTINATIONS = 1;
 
 /**
  * A step leaves markers, which are guard rows that say that it has sent something, and where. Its compensation reads
@@ -26,14 +28,15 @@ export async function chooseParent(
   const destination = { xid, branch: `!to:${hash("sha256", `${branch}\n${url}`).slice(0, 32)}` };
   if (local.step.role === "step") {
     const { isInCall } = local.step;
-    await local.put(sent, isInCall ? SENT_IN_CALL : SENT);
+    await local.put(sent, isInCall ? SENT_IN_CALL : SENT, HAS_DESTINATIONS);
     await local.put(destination, SENT);
     return [xid, isInCall ? `!call:${branch}` : branch];
   }
-  const { state } = await local.put(sent, STATE.barred);
+  const { state, token } = await local.put(sent, STATE.barred);
   if (state !== SENT && state !== SENT_IN_CALL) return NO_PARENT;
   const step = state === SENT_IN_CALL ? `!call:${branch}` : branch;
-  if (!isRevocation && (await local.put(destination, STATE.barred)).state !== SENT) return [xid, `!park:${step}`];
+  const revokes = isRevocation || token !== HAS_DESTINATIONS || (await local.put(destination, STATE.barred)).state === SENT;
+  if (!revokes) return [xid, `!park:${step}`];
   // Only the leader knows whether the message of a call, or a later one with this key, has left.
   return key === undefined && state === SENT ? undefined : [xid, `!undo:${step}`];
 }

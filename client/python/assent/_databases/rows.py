@@ -55,6 +55,7 @@ IN_CALL = "!call:"  # precedes the branch of a step whose messages leave when th
 DESTINATION = "!to:"  # begins the branch of the row which says where the work has sent a message
 SENT = "!sent"  # follows the branch in the key of the row which says that its work has sent a message
 SENT_IN_CALL = 3  # the state of that row after such a step
+HAS_DESTINATIONS = 1  # its token; a step that ran on release 0.7 has 0, and no row of its destination
 BRANCH_CHARACTERS_MAX = 128
 
 DIVERTED = (
@@ -331,25 +332,30 @@ class Rows:
     async def record_send(self, destination: str, is_in_process: bool) -> None:
         """The work has sent a message that leaves only if the global transaction commits."""
         sql, state = self._database.UPSERT.format(table=self._table), SENT_IN_CALL if is_in_process else CONFIRMED
-        await self._database.execute(sql, self._key, self._name_send_marker(), state, 0)
+        await self._database.execute(sql, self._key, self._name_send_marker(), state, HAS_DESTINATIONS)
         await self._database.execute(sql, self._key, self._name_destination_marker(destination), CONFIRMED, 0)
 
-    async def _read_marker(self, branch: str) -> int:
+    async def _read_marker(self, branch: str) -> Row:
         """A plain read would take the snapshot, and a locking read of a missing row would block other branches."""
         database = self._database
         row = await database.execute(database.UPSERT.format(table=self._table), self._key, branch, TOMBSTONE, 0)
-        sql = f"select state from {self._table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
+        sql = f"select state, token from {self._table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
         row = row or await database.execute(sql, self._key, branch)
-        return int(row[0]) if row else TOMBSTONE
+        return Row(int(row[0]), int(row[1])) if row else Row(TOMBSTONE, 0)
 
     async def find_undone_send(self, destination: str, is_revocation: bool) -> UndoneSend | None:
         """If the call undoes work that has sent such a message, say what becomes of its own."""
         call = self._call
-        if call.op != "cancel" or (sent := await self._read_marker(self._name_send_marker())) == TOMBSTONE:
+        if call.op != "cancel" or (sent := await self._read_marker(self._name_send_marker())).state == TOMBSTONE:
             return None
-        revokes = is_revocation or await self._read_marker(self._name_destination_marker(destination)) == CONFIRMED
-        branch = ((UNDO if revokes else PARK) + IN_CALL * (sent == SENT_IN_CALL) + call.branch)[:BRANCH_CHARACTERS_MAX]
-        return UndoneSend(Call(xid=call.xid, branch=branch, op=call.op), needs_key=revokes and sent != SENT_IN_CALL)
+        revokes = (
+            is_revocation
+            or sent.token != HAS_DESTINATIONS
+            or (await self._read_marker(self._name_destination_marker(destination))).state == CONFIRMED
+        )
+        is_in_call = sent.state == SENT_IN_CALL
+        branch = ((UNDO if revokes else PARK) + IN_CALL * is_in_call + call.branch)[:BRANCH_CHARACTERS_MAX]
+        return UndoneSend(Call(xid=call.xid, branch=branch, op=call.op), needs_key=revokes and not is_in_call)
 
     async def write_evidence(self, result: str | None = None) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""

@@ -4,6 +4,7 @@ import assent.client.Call;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.List;
 import java.util.UUID;
 
 /** Not part of the API. The guarded call for whose global transaction the thread's outbox messages wait. */
@@ -16,6 +17,9 @@ public final class WaitingMessages {
     private static final int HAS_SENT = 2;
     private static final int HAS_SENT_IN_CALL = 3;
     private static final int HAS_NOT_SENT = 4;
+    /** The token of the first marker. A step that ran on release 0.7 has 0, and no marker of its destination. */
+    private static final long HAS_DESTINATIONS = 1;
+    private static final Marker NOT_SENT = new Marker(HAS_NOT_SENT, 0);
     private static final int BRANCH_LENGTH_MAX = 128;
 
     private WaitingMessages() {
@@ -38,6 +42,9 @@ public final class WaitingMessages {
     public record Undo(String parent, String branch, boolean needsKey) {
     }
 
+    private record Marker(int state, long token) {
+    }
+
     /** The thread runs this call, or none. Returns the previous one. */
     public static Running swapCall(Running running) {
         Running outer = RUNNING.get();
@@ -52,8 +59,9 @@ public final class WaitingMessages {
     /** Records in the guard's table that a message of this try or step waits. Returns the {@code parent_branch} of its row. */
     public static String recordMessage(Connection connection, Call call, String url, boolean isPostgresql) throws SQLException {
         boolean isInCall = RUNNING.get().isInCall;
-        putMarker(connection, call, nameSentRow(call), isInCall ? HAS_SENT_IN_CALL : HAS_SENT, isPostgresql);
-        putMarker(connection, call, nameDestinationRow(call, url), HAS_SENT, isPostgresql);
+        putMarker(connection, call, nameSentRow(call), new Marker(isInCall ? HAS_SENT_IN_CALL : HAS_SENT, HAS_DESTINATIONS),
+                isPostgresql);
+        putMarker(connection, call, nameDestinationRow(call, url), new Marker(HAS_SENT, 0), isPostgresql);
         return isInCall ? limitBranch(IN_CALL + call.branch()) : call.branch();
     }
 
@@ -65,29 +73,31 @@ public final class WaitingMessages {
     public static Undo findUndo(Connection connection, String url, boolean isRevocation, boolean isPostgresql)
             throws SQLException {
         Call call = findCall(connection);
-        int sent = call == null || !call.op().equals("cancel") ? HAS_NOT_SENT
+        Marker sent = call == null || !call.op().equals("cancel") ? NOT_SENT
                 : readMarker(connection, call, nameSentRow(call), isPostgresql);
-        if (sent == HAS_NOT_SENT) {
+        if (sent.state == HAS_NOT_SENT) {
             return null;
         }
-        boolean revokes = isRevocation || readMarker(connection, call, nameDestinationRow(call, url), isPostgresql) == HAS_SENT;
+        boolean revokes = isRevocation || sent.token != HAS_DESTINATIONS
+                || readMarker(connection, call, nameDestinationRow(call, url), isPostgresql).state == HAS_SENT;
         return new Undo(call.xid(),
-                limitBranch((revokes ? UNDO : PARK) + (sent == HAS_SENT_IN_CALL ? IN_CALL : "") + call.branch()),
-                revokes && sent == HAS_SENT);
+                limitBranch((revokes ? UNDO : PARK) + (sent.state == HAS_SENT_IN_CALL ? IN_CALL : "") + call.branch()),
+                revokes && sent.state == HAS_SENT);
     }
 
-    private static void putMarker(Connection connection, Call call, String branch, int state, boolean isPostgresql)
+    private static void putMarker(Connection connection, Call call, String branch, Marker marker, boolean isPostgresql)
             throws SQLException {
         OwnSql.OTHER.run(() -> Queries.change(connection, "insert into assent_branch (xid, branch, state, token) values (?, ?, "
-                + state + ", 0) " + (isPostgresql ? "on conflict do nothing" : "on duplicate key update calls = calls + 1"),
-                call.xid(), branch));
+                + marker.state + ", " + marker.token + ") "
+                + (isPostgresql ? "on conflict do nothing" : "on duplicate key update calls = calls + 1"), call.xid(), branch));
     }
 
     /** A plain read would take the snapshot, and a locking read of a missing row would block other branches. */
-    private static int readMarker(Connection connection, Call call, String branch, boolean isPostgresql) throws SQLException {
-        putMarker(connection, call, branch, HAS_NOT_SENT, isPostgresql);
-        return Integer.parseInt(OwnSql.OTHER.run(() -> Queries.findRow(connection,
-                "select state from assent_branch where xid = ? and branch = ? for update", call.xid(), branch)).getFirst());
+    private static Marker readMarker(Connection connection, Call call, String branch, boolean isPostgresql) throws SQLException {
+        putMarker(connection, call, branch, NOT_SENT, isPostgresql);
+        List<String> row = OwnSql.OTHER.run(() -> Queries.findRow(connection,
+                "select state, token from assent_branch where xid = ? and branch = ? for update", call.xid(), branch));
+        return new Marker(Integer.parseInt(row.get(0)), Long.parseLong(row.get(1)));
     }
 
     private static String limitBranch(String branch) {
