@@ -35,7 +35,8 @@ export async function chooseParent(
   const { state, token } = await local.put(sent, STATE.barred);
   if (state !== SENT && state !== SENT_IN_CALL) return NO_PARENT;
   const step = state === SENT_IN_CALL ? `!call:${branch}` : branch;
-  const revokes = isRevocation || token !== HAS_DESTINATIONS || (await local.put(destination, STATE.barred)).state === SENT;
+  const revokes =
+    isRevocation || token !== HAS_DESTINATIONS || (await local.put(destination, STATE.barred)).state === SENT;
   if (!revokes) return [xid, `!park:${step}`];
   // Only the leader knows whether the message of a call, or a later one with this key, has left.
   return key === undefined && state === SENT ? undefined : [xid, `!undo:${step}`];
