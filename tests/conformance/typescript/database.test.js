@@ -16,8 +16,9 @@ const LIMIT = { timeout: 120_000 };
 const doNothing = async () => undefined;
 
 /** The pool for steps has one connection. */
-async function startService(t, serve = (_, response) => response.end()) {
-  const [callers, steps] = [new pg.Pool(), new pg.Pool({ max: 1 })];
+async function startService(t, serve = (_, response) => response.end(), schema = "public") {
+  const options = `-c search_path=${schema}`;
+  const [callers, steps] = [new pg.Pool({ options }), new pg.Pool({ options, max: 1 })];
   const server = createServer((request, response) => service.middleware(request, response, () => serve(request, response)));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const url = `http://127.0.0.1:${server.address().port}`;
@@ -213,9 +214,7 @@ test("a callback fails on a stored field that its code does not know", LIMIT, as
 test("a caller returns at its deadline while no node responds", LIMIT, async (t) => {
   const silent = createServer(doNothing);
   await once(silent.listen(0, "127.0.0.1"), "listening");
-  // The row of a second cluster, which is written in the background, would prevent the pruning of the other tests' table.
-  const pools = [0, 1].map(() => new pg.Pool({ options: "-c search_path=silent" }));
-  await pools[0].query("create schema silent; create table assent_branch (like public.assent_branch including all)");
+  const pools = [new pg.Pool(), new pg.Pool()];
   for (const clusterIdentity of ["", "0123456789abcdef"]) {
     const config = { endpoints: [`127.0.0.1:${silent.address().port}`], clusterIdentity, keys: ["k".repeat(32)], url: "http://127.0.0.1:1", log() {} };
     const service = new Service(adaptPg(...pools), config);
@@ -275,7 +274,9 @@ test("close() waits for a running transaction and its conclusion", LIMIT, async 
 });
 
 test("a consumer's row is pruned only after its retention", LIMIT, async (t) => {
-  const { service, callers, steps } = await startService(t);
+  // Other tests, those of Go too, leave rows of further clusters in the shared table, and each prevents its pruning.
+  const { service, callers, steps } = await startService(t, undefined, "pruned");
+  await callers.query("create schema pruned");
   for (const [id, keepSeconds] of [["always"], ["long", 2 ** 40], ["short", 60]]) await service.consume("kept", { id }, doNothing, { keepSeconds });
   await callers.query("update assent_branch set update_time = '2001-01-01' where branch = 'consumer:kept' or branch like 'cluster %'");
   await new GuardTable(adaptPg(callers, steps), service.client).prune(t.signal);
