@@ -57,7 +57,7 @@ def install_archive(work):
     home = make_folder(work / "home", USER)
     root = Root(BARE, USER, "/home", {"PATH": "/home/my tools/bin:/usr/bin", "HOME": "/home"},
                 {"/home": home, "/tmp": make_folder(work / "tmp", USER), "/mnt": DIST})
-    root.check("sh", "-ec", "mkdir 'my tools'; tar -xzf /mnt/assent-[0-9]*.tar.gz -C 'my tools' --strip-components=1")
+    root.check("sh", "-ec", "mkdir 'my tools'; tar -xzf /mnt/assent-*-linux-*.tar.gz -C 'my tools' --strip-components=1")
     return root
 
 
