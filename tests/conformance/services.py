@@ -7,7 +7,7 @@ import ssl
 import subprocess
 import uuid
 
-from processes import free_ports, until
+from processes import START_PATIENCE_S, free_ports, until
 from proxy import Proxy, Request, Response, Uplink, send, split_batch
 
 KEY = "0123456789abcdef0123456789abcdef"
@@ -79,7 +79,7 @@ class Service:
             assert self.process.poll() is None, f"{self.name} has ended with {self.process.returncode}"
             return (response := send(self.port, Request("GET", "/health", {}, b""))) and response.status == 200
 
-        until(responds, f"{self.name} responds")
+        until(responds, f"{self.name} responds", START_PATIENCE_S)
 
     def await_announcement(self, called=None):
         """Until its probe has succeeded and it knows its database, a caller delegates."""

@@ -22,7 +22,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from processes import PATIENCE_S, free_ports, is_listening, require, skip, until
+from processes import PATIENCE_S, START_PATIENCE_S, free_ports, is_listening, require, skip, until
 
 try:
     import confluent_kafka.admin
@@ -87,7 +87,7 @@ class Broker(contextlib.AbstractContextManager):
             self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *self.build_command()], env=self.env,
                                             cwd=self.folder, stdout=out, stderr=out, process_group=0)
         try:
-            until(is_ready, f"{self.resource['kind']} responds", 2 * PATIENCE_S)
+            until(is_ready, f"{self.resource['kind']} responds", START_PATIENCE_S)
         except (TimeoutError, AssertionError):
             print((self.folder / "out").read_text(errors="replace")[-3000:])
             raise

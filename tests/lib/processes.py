@@ -6,6 +6,7 @@ import sys
 import time
 
 PATIENCE_S = int(os.environ.get("ASSENT_PATIENCE_S", "120"))  # the deadline of every wait; only a failing test reaches it
+START_PATIENCE_S = 5 * PATIENCE_S  # for a JVM, whose start takes seconds of a processor that it shares with dozens of threads
 
 
 # Where free_port.h takes its ports, in the same way.
@@ -69,17 +70,19 @@ def is_listening(port):
 
 
 def until(condition, what, patience_s=PATIENCE_S, tolerate=()):
-    """Returns the first true value of `condition`.  An exception of a type in `tolerate` counts as false."""
-    end, last = time.monotonic() + patience_s, ""
+    """Returns the first true value of `condition`.  An exception of a type in `tolerate` counts as false.
+
+    The pauses grow, because on a busy machine frequent checks take the processor from what they wait for."""
+    start, last = time.monotonic(), ""
     while True:
         try:
             if found := condition():
                 return found
         except tolerate as error:
             last = f" ({error})"
-        if time.monotonic() > end:
+        if (waited := time.monotonic() - start) > patience_s:
             raise TimeoutError(f"not within {patience_s} s: {what}{last}")
-        time.sleep(0.05)
+        time.sleep(min(0.05 + waited / 5, 0.25))
 
 
 def skip(why):

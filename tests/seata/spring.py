@@ -19,7 +19,7 @@ import urllib.request
 from nacos import Nacos
 from seata import HERE, MARIADB, QUICK_START, Cluster, Databases, fetch, replace, require, stage, until
 from isolation import isolate_network
-from processes import PATIENCE_S, free_ports
+from processes import PATIENCE_S, START_PATIENCE_S, free_ports
 from third import Third
 
 
@@ -165,7 +165,7 @@ def main(build, cache):
         def run_services(*settings):
             parts.append(stock := Service(folder, classes, "b", databases, settings))
             parts.append(shop := Service(folder, classes, "a", databases, settings, stock.url))
-            until(lambda: stock.has_started() and shop.has_started(), "both services have started")
+            until(lambda: stock.has_started() and shop.has_started(), "both services have started", START_PATIENCE_S)
             yield shop, stock
             until(lambda: cluster.list_open() == [], "every transaction has ended")
             shop.close()

@@ -39,7 +39,7 @@ from databases import Postgres  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from lone_requests import compare_lone_requests  # noqa: E402
 from nodes import Cluster  # noqa: E402
-from processes import PATIENCE_S, free_ports, is_listening, until  # noqa: E402
+from processes import START_PATIENCE_S, free_ports, is_listening, until  # noqa: E402
 from ratios import Figures, print_ratios  # noqa: E402
 
 ROUNDS = 3  # after one that warms up
@@ -143,7 +143,7 @@ def start_application(stack: contextlib.ExitStack, cluster: Cluster, server: Pos
 
     def start_server(command: list[str], port: int, own: dict[str, str]) -> int:
         process = spawn(command, own, stdin=subprocess.DEVNULL)
-        until(lambda: process.poll() is not None or is_listening(port), "a row's server listens", 4 * PATIENCE_S)
+        until(lambda: process.poll() is not None or is_listening(port), "a row's server listens", START_PATIENCE_S)
         if process.poll() is not None:
             sys.exit(f"A row's server has ended with the status {process.returncode}.")
         return process.pid

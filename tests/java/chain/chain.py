@@ -16,7 +16,7 @@ import traceback
 import urllib.parse
 from pathlib import Path
 
-from processes import PATIENCE_S, free_ports, is_listening, until
+from processes import PATIENCE_S, START_PATIENCE_S, free_ports, is_listening, until
 
 HERE = Path(__file__).resolve().parent
 NAMES = ("first", "middle", "last")
@@ -170,7 +170,7 @@ class Chain(contextlib.ExitStack):
             self.callback(self.kill, name)
         for name in names:
             until(lambda: self.processes[name].poll() is not None or is_listening(self.ports[name]), f"{name} has started",
-                  4 * PATIENCE_S)
+                  START_PATIENCE_S)
             assert self.processes[name].poll() is None, f"{name} has ended"
 
     def kill(self, name):
