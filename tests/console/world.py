@@ -14,9 +14,9 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 from nodes import Cluster  # noqa: E402
 from processes import until  # noqa: E402
 
-# With these features Chromium starts a process for each page that is opened, and others for its own toolbar.
-EXTRA_RENDERERS = ("SpareRendererForSitePerProcess", "BackForwardCache", "ProactivelySwapBrowsingInstance", "InitialWebUI",
-                   "PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIReloadButton")
+BROWSER = "chromium-headless-shell"
+# With these features Chromium starts a process for each page that is opened.
+EXTRA_RENDERERS = "SpareRendererForSitePerProcess", "BackForwardCache", "ProactivelySwapBrowsingInstance"
 FIND_CANDIDATES = r"""
     const squeeze = text => (text ?? "").replace(/\s/g, "").toLowerCase(), part = squeeze(arguments[1]);
     return [...document.querySelectorAll(arguments[0])]
@@ -25,8 +25,8 @@ FIND_CANDIDATES = r"""
 
 def require_browser() -> None:
     """Ends the program as a skipped test without one."""
-    if not shutil.which("chromium") or not shutil.which("chromedriver"):
-        print("SKIPPED: the console is not tried in a browser, which is missing: apt-get install chromium chromium-driver")
+    if not shutil.which(BROWSER) or not shutil.which("chromedriver"):
+        print(f"SKIPPED: the console is not tried in a browser, which is missing: apt-get install {BROWSER} chromium-driver")
         sys.exit(77)
 
 
@@ -48,11 +48,13 @@ class World:
         self.bank_a = "http://" + self.cluster.start_bank("alice=100000")[1]
         self.bank_b = "http://" + self.cluster.start_bank("bob=0")[1]
         options = webdriver.ChromeOptions()
-        for flag in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--lang=en", "--ignore-certificate-errors",
+        options.binary_location = str(shutil.which(BROWSER))
+        for flag in ("--remote-debugging-pipe",  # the browser ends with the pipe; a signal would reach only Debian's script
+                     "--disable-gpu", "--disable-dev-shm-usage", "--lang=en", "--ignore-certificate-errors",
                      "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
                      "--disable-sync", "--force-prefers-reduced-motion",  # without a GPU, animations take much CPU
-                     "--disable-extensions", "--disable-site-isolation-trials", f"--disable-features={','.join(EXTRA_RENDERERS)}",
-                     "--window-size=1280,1000", f"--user-data-dir={self.dir}/browser"):
+                     "--disable-site-isolation-trials", f"--disable-features={','.join(EXTRA_RENDERERS)}",
+                     "--window-size=1280,1000"):
             options.add_argument(flag)
         if os.geteuid() == 0:  # Chromium's sandbox refuses root
             options.add_argument("--no-sandbox")
