@@ -7,7 +7,8 @@ Only findings in the named files count.
 
 usage: tidy.py BUILD JOBS [COMMIT] < names of files, one a line      ends with 1 when something was found
 
-With COMMIT, the analyzer, which takes most of the time, reads only the files that have changed since then.
+With COMMIT, the analyzer, which takes most of the time, reads only the files that have changed since then, and follows
+fewer paths through each function.
 """
 import hashlib
 import json
@@ -25,6 +26,7 @@ PROGRAM = 'clang-tidy-22'
 # With optimisation the C library's headers read differently, and so would the findings of two builds.
 OPTIONS = ['--quiet', '--header-filter=.*', '--extra-arg=-O0', '--extra-arg=-Wno-unknown-warning-option',
            '--extra-arg=-Wno-error']
+FEWER_PATHS = [f'--extra-arg={word}' for word in ('-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=20000')]
 # The analyzer walks large graphs, which is a fifth faster in huge pages.
 ENVIRONMENT = {'GLIBC_TUNABLES': 'glibc.malloc.hugetlb=1', **os.environ}
 
@@ -72,6 +74,7 @@ def main() -> int:
     rules = version + Path('.clang-tidy').read_bytes() + Path('tests/.clang-tidy').read_bytes() + ' '.join(OPTIONS).encode()
     named = set(sys.stdin.read().splitlines())
     changed = list_changed(sys.argv[3]) if len(sys.argv) > 3 else named
+    analysis = FEWER_PATHS if len(sys.argv) > 3 else []
     units, analyzed = set(), set()
     for name in sorted(named):
         if unit := find_includer(name, set(entries), named):
@@ -87,7 +90,7 @@ def main() -> int:
         text = b''.join(entry['command'].encode() + seen for seen, entry in distinct.items())
         read = {os.path.relpath(os.fsdecode(path)) for path in set(re.findall(rb'^# \d+ "(/.*)"', text, re.MULTILINE))}
         shown = json.dumps([{'name': path} for path in sorted(read & named) or [name]])
-        selection = [f'--line-filter={shown}', *([] if name in analyzed else ['--checks=-clang-analyzer-*'])]
+        selection = [f'--line-filter={shown}', *(analysis if name in analyzed else ['--checks=-clang-analyzer-*'])]
         mark = clean / hashlib.sha256(rules + ' '.join(selection).encode() + text).hexdigest()
         if mark.exists():
             return True
