@@ -8,8 +8,8 @@ TARGETS := $(shell sed -n 's/^\([a-z][a-z/-]*\):.*/\1/p' Makefile)
 .PHONY: $(TARGETS)
 
 JOBS ?= $(shell nproc)
-# Tests wait for elections, limits and retries more than they compute.
-TEST_JOBS ?= $(shell echo $$((3 * $(JOBS))))
+# Tests wait about as much as they compute.  More jobs cost time, because a slowed test polls and heartbeats for longer.
+TEST_JOBS ?= $(shell echo $$((2 * $(JOBS) + 1)))
 FUZZ_SECONDS ?= 60
 JEPSEN_SECONDS ?= 60
 JEPSEN_JOBS ?= 5
@@ -121,7 +121,7 @@ run_pass = @status=0; $(call build_tests,$(1)); $(call run_tests,dev) $(1) || st
 # run_pass_with_threads(SELECTION): the tests of threads run beside the others, because alone they leave a core idle.
 define run_pass_with_threads
 @status=0; $(call build_tests,$(1)); \
-  $(call run_tests,thread) -j $(JOBS) -L threads >build/thread/results.txt 2>&1 & \
+  $(call run_tests,thread) -j 1 -L threads >build/thread/results.txt 2>&1 & \
   trap 'kill $$!' INT; $(call run_tests,dev) $(1) || status=1; \
   wait $$! || status=1; \
   printf '\n== the tests of threads with the thread sanitizer\n'; cat build/thread/results.txt; \

@@ -105,10 +105,6 @@ foreach(folder statemachine common raftlog node client cluster console interface
 endforeach()
 include(jepsen/blackbox.cmake)
 include(jepsen/museum.cmake)
-# A test that takes two jobs must start first: ctest gives each single job that becomes free to a smaller test.
-assent_test_cost(300 jepsen_closed jepsen_cleanup jepsen_museum)
-assent_test_cost(250 jepsen_decide_kill jepsen_tso_partition_pause jepsen_tso_refuse jepsen_self_check_refuses
-    jepsen_damage)
 assent_skip_optimization(bench)
 add_subdirectory(${CMAKE_SOURCE_DIR}/spec spec)
 add_subdirectory(layers)

@@ -20,8 +20,8 @@ endforeach()
 set_tests_properties(conformance_postgresql conformance_mariadb conformance_stacks conformance_pooler conformance_faults
     go_typescript_libraries go_tutorial typescript_tutorial PROPERTIES TIMEOUT 1200 COST 200 LABELS integration
     SKIP_RETURN_CODE 77)
-set_property(TEST conformance_postgresql conformance_mariadb conformance_pooler conformance_faults
-    APPEND PROPERTY FIXTURES_REQUIRED java)
+set_tests_properties(conformance_postgresql conformance_mariadb conformance_pooler conformance_faults PROPERTIES
+    PROCESSORS 2 FIXTURES_REQUIRED java)
 
 add_test(NAME python_released COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/python/released.py ${PLAIN_BUILD})
 set_tests_properties(python_released PROPERTIES TIMEOUT 600 COST 30 LABELS "python;integration" SKIP_RETURN_CODE 77

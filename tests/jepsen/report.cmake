@@ -10,4 +10,4 @@ add_test(NAME jepsen_least_runs COMMAND ${CMAKE_CURRENT_LIST_DIR}/runs.sh $<TARG
 set_tests_properties(jepsen_samples jepsen_least_runs jepsen_pages jepsen_cross_check PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
 # Two short runs.
 add_test(NAME jepsen_fresh_run COMMAND ${CMAKE_CURRENT_LIST_DIR}/fresh.sh $<TARGET_FILE:assent-jepsen> $<TARGET_FILE:assentd>)
-set_tests_properties(jepsen_fresh_run PROPERTIES TIMEOUT 240 COST 250 PROCESSORS 2)
+set_tests_properties(jepsen_fresh_run PROPERTIES TIMEOUT 240 PROCESSORS 2)
