@@ -5,7 +5,7 @@ import time
 from processes import until
 from proxy import Request, Response
 from services import KEY, draw_id
-from situations import (ALL, ALONE, FAIL, KILLS, NEVER_MS, PAIRED, add_to, are_new, check, check_end, end_caller_session,
+from situations import (ALL, ALONE, FAIL, KILLS, NEVER_MS, PAIRED, add_to, check, check_end, end_caller_session,
                         hide_announcement, hide_query, imitate_node, list_undone, sign, step)
 
 
@@ -36,7 +36,7 @@ def the_first_step_stores_the_query(shop, id):
     check(read_caller_states(shop, order["xid"]), ["1"])
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_chain_of_services_needs_neither_a_claim_nor_a_delegation(shop, stock, id):
     check(shop.order(draw_id(), stock.make_call(shop.make_call(step("hold", id)), step("charge", id))), "committed")
     check(shop.read_events(id).count("confirm"), 1)
@@ -53,7 +53,7 @@ def a_caller_without_a_step_or_request_writes_no_row(shop, id):
     check((shop.read_events(id), shop.execute(count)), (["order"], before))
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_caller_whose_row_is_barred_rolls_back(shop, stock, id):
     def bar_row():
         shop.world.expire(id)
@@ -170,7 +170,7 @@ def a_caller_delegates_unless_its_step_confirms_the_announcement(shop, id):
     check(shop.list_commands(id), ["step", "delegate", "conclude"])
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_caller_delegates_unless_the_called_service_confirms_the_announcement(shop, stock, id):
     with hide_announcement(stock):
         check(shop.order(draw_id(), stock.make_call(step("hold", id))), "committed")
@@ -180,7 +180,7 @@ def a_caller_delegates_unless_the_called_service_confirms_the_announcement(shop,
     check(shop.read_events(order), ["order"])
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def an_unconfirmed_step_at_the_end_of_a_chain_calls_for_a_delegation(shop, stock, id):
     with hide_announcement(shop, when=lambda request: id in request.path):
         check(shop.order(draw_id(), stock.make_call(shop.make_call(step("hold", id), query=f"?{id}"))), "committed")
@@ -317,7 +317,7 @@ def the_failure_of_a_step_is_recorded(shop, id):
     check_failure(shop, id)
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def the_failure_of_a_step_at_the_end_of_a_chain_is_recorded(shop, stock, id):
     check(shop.order(draw_id(), stock.make_call(shop.make_call(step("book", id), step("hold", id, fail=True)))), "rolled back")
     check_failure(shop, id)

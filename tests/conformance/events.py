@@ -4,7 +4,7 @@ import dataclasses
 from processes import until
 from proxy import change_headers
 from services import draw_id
-from situations import ALONE, FAIL, PAIRED, add_to, are_new, check, check_end, list_undone, step
+from situations import ALONE, FAIL, PAIRED, add_to, check, check_end, list_undone, step
 
 
 def await_events(service, id, events):
@@ -12,7 +12,7 @@ def await_events(service, id, events):
     check(service.read_events(id), events)
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_signed_event_is_received_once(shop, stock, id):
     with stock.gateway.intercept(id, stock.gateway.send_twice):
         check(shop.order(draw_id(), step("send", id, url=f"{stock.gateway.url}/receive?{id}")), "committed")
@@ -20,7 +20,7 @@ def a_signed_event_is_received_once(shop, stock, id):
     check(stock.read_events(id), ["received"])
 
 
-@add_to(PAIRED, when=lambda shop, stock: shop is stock and are_new(shop))
+@add_to(PAIRED, when=lambda shop, stock: shop is stock)
 def an_unsigned_or_changed_event_is_refused(shop, stock, id):
     statuses, other = [], draw_id()
 
@@ -38,7 +38,7 @@ def an_unsigned_or_changed_event_is_refused(shop, stock, id):
     check(statuses, [401] * 4)
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_signed_saga_is_received_and_compensated(shop, stock, id):
     url, refused = f"{stock.gateway.url}/receive", draw_id()
     steps = [{"url": url, "payload": {"id": id}}, {"url": url, "payload": {"id": refused, "fail": True}}]

@@ -1,6 +1,6 @@
 """Situations with the transaction that a function gets from its stack, and with the stack's RPCs."""
 from services import draw_id
-from situations import ALONE, FAIL, NEVER_MS, PAIRED, add_to, are_new, check, check_end, list_undone, step
+from situations import ALONE, FAIL, NEVER_MS, PAIRED, add_to, check, check_end, list_undone, step
 
 
 def nest(name, *actions, **more):
@@ -38,7 +38,7 @@ def a_rollback_to_a_savepoint_around_a_step_prevents_the_commit(shop, id):
         check_end(shop, one, "ROLLED_BACK", list_undone(one))
 
 
-@add_to(PAIRED, when=lambda shop, stock: shop is stock and are_new(shop))
+@add_to(PAIRED, when=lambda shop, stock: shop is stock)
 def a_rollback_to_a_savepoint_around_a_remote_step_prevents_the_commit(shop, stock, id):
     check(shop.order(id, nest("savepoint", stock.make_call(step("book", id)), catch=True)), "rolled back")
     check_end(stock, id, "ROLLED_BACK", list_undone(id))

@@ -30,7 +30,7 @@ from scripts import (
     wait,
 )
 from services import draw_id
-from situations import ALL, ALONE, FAIL, PAIRED, add_to, are_new, check, list_undone, step
+from situations import ALL, ALONE, FAIL, PAIRED, add_to, check, list_undone, step
 
 COMMIT, COMMIT_IRREVOCABLY = {"op": "commit"}, {"op": "commit", "cancellable": False}
 
@@ -55,7 +55,7 @@ def read_list(shop, path):
 
 # ---- the steps of the starting transaction ----
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_process_takes_over_steps_and_undoes_them_before_its_start(shop, stock, id):
     booked, held = draw_id(), draw_id()
     check(shop.order(id, stock.make_call(step("book", booked)), take_steps(id, wait("approval"), GIVE_UP), step("hold", held)),

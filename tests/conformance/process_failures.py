@@ -27,7 +27,7 @@ from scripts import (
     wait,
 )
 from services import draw_id
-from situations import ALL, ALONE, FAIL, PAIRED, add_to, are_new, check, list_undone, step
+from situations import ALL, ALONE, FAIL, PAIRED, add_to, check, list_undone, step
 
 
 def check_stop(shop, id, events, *words):
@@ -138,7 +138,7 @@ def the_refusal_of_a_step_fails_its_call_at_once(shop, id):
         check_refusal(shop, one)
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def the_refusal_of_another_service_fails_a_call_at_once(shop, stock, id):
     """Also behind a gateway.  A step that only fails is repeated, although its status is the same."""
     chained, failing = draw_id(), draw_id()

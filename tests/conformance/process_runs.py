@@ -36,7 +36,7 @@ from scripts import (
     wait,
 )
 from services import draw_id
-from situations import ALL, ALONE, PAIRED, add_to, are_new, check, list_undone, step
+from situations import ALL, ALONE, PAIRED, add_to, check, list_undone, step
 from uplinks import CONNECTIONS
 
 RUN_S = 3  # after which a run begins no call
@@ -322,7 +322,7 @@ def a_process_that_an_operator_has_finished_has_no_result(shop, id):
     check(read_status(shop, id), ("COMMITTED", None, 1))
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def the_undo_of_a_process_calls_the_step_of_another_service(shop, stock, id):
     """Its first attempt fails after that step."""
     with shop.gateway.intercept(f"/work?{id}", lambda request: Response(500)):
@@ -332,7 +332,7 @@ def the_undo_of_a_process_calls_the_step_of_another_service(shop, stock, id):
     until(lambda: sorted(stock.read_events(held)) == ["cancel", "confirm", "hold", "hold"], "one of the two steps stands")
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_process_confirms_and_undoes_the_steps_of_another_service(shop, stock, id):
     held, refused, cancelled, booked = (draw_id() for _ in range(4))
     start_process(shop, id, call("first", stock.make_call(step("book", refused)), REFUSE, catch=True),

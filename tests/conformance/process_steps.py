@@ -19,7 +19,7 @@ from scripts import (
     wait,
 )
 from services import draw_id
-from situations import ALL, ALONE, PAIRED, add_to, are_new, check, list_undone, step
+from situations import ALL, ALONE, PAIRED, add_to, check, list_undone, step
 
 
 def make_charge(shop, id, name="charge", **more):
@@ -117,9 +117,9 @@ def a_running_process_can_change_to_a_call_of_one_step(shop, id):
         check_process(shop, id, "COMMITTED", ["done:first", "yes"], ["call:first"])
 
 
-def can_call_from_step(shop, stock):
+def can_call_from_step(shop, _):
     """In Go and TypeScript, the requests of a step join nothing."""
-    return are_new(shop, stock) and shop.label.partition(":")[0] in ("java", "python")
+    return shop.label.partition(":")[0] in ("java", "python")
 
 
 @add_to(PAIRED, when=can_call_from_step)

@@ -5,10 +5,10 @@ import threading
 from processes import PATIENCE_S, until
 from proxy import Response, change_headers
 from services import draw_id
-from situations import ALL, FAIL, NEVER_MS, PAIRED, add_to, are_new, check, check_end, list_undone, step
+from situations import ALL, FAIL, NEVER_MS, PAIRED, add_to, check, check_end, list_undone, step
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def the_step_of_a_request_that_the_client_replays_is_undone(shop, stock, id):
     """Some HTTP clients repeat a request with an Idempotency-Key when a used connection breaks."""
     with stock.gateway.intercept(id, stock.gateway.lose_response):
@@ -27,7 +27,7 @@ def a_vote_without_the_header_begun_has_work(shop, stock, id):
     check(shop.find_commands(id, "status"), [])
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_request_that_passes_the_middleware_twice_joins_once(shop, stock, id):
     call = stock.make_call(step("hold", id)) | {"url": f"{stock.gateway.url}/work-twice"}
     check(shop.order(draw_id(), call, timeoutMs=NEVER_MS), "committed")
@@ -62,19 +62,19 @@ def fail_beside_request(shop, stock, id, runs_first):
         return until(lambda: responses, "the request ends")[0]
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_rollback_undoes_a_request_in_flight(shop, stock, id):
     fail_beside_request(shop, stock, id, runs_first=True)
     check_end(stock, id, "ROLLED_BACK", list_undone(id))
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_rollback_refuses_a_request_in_flight(shop, stock, id):
     response = fail_beside_request(shop, stock, id, runs_first=False)
     check_end(stock, id, "ROLLED_BACK", list_undone(id) if response.status == 200 else [])
 
 
-@add_to(PAIRED, when=are_new)
+@add_to(PAIRED)
 def a_forged_query_is_refused(shop, stock, id):
     statuses, other = [], draw_id()
     check(shop.order(other, stock.make_call(query=f"?{other}")), "committed")
@@ -103,7 +103,7 @@ CONTRADICTIONS = {
 }
 
 
-@add_to(PAIRED, when=are_new, in_stacks=False)
+@add_to(PAIRED, in_stacks=False)
 def a_contradictory_response_prevents_the_commit(shop, stock, _):
     for name, change in CONTRADICTIONS.items():
         with stock.gateway.intercept("/work", lambda request, change=change: change(stock.gateway.forward(request))):
