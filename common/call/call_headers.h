@@ -1,5 +1,5 @@
 /* The headers that identify a call to a participant, as nodes and `assentctl participant check` send them.
- * docs/modes/participants.md specifies them. */
+ * spec/participant-protocol.md specifies them. */
 #ifndef COMMON_CALL_HEADERS_H
 #define COMMON_CALL_HEADERS_H
 

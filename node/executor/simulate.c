@@ -135,7 +135,7 @@ static bool rule_parse(struct rule *r, const char *text, char *err, size_t err_s
         if (!ok)
             snprintf(
                 err, err_size,
-                "--simulate: '%.60s%s%.60s' is no part of a rule; see docs/modes/participants.md",
+                "--simulate: '%.60s%s%.60s' is no part of a rule; see spec/development-node.md",
                 pair, value != NULL ? "=" : "", value != NULL ? value : "");
     }
     free(whole);
