@@ -111,14 +111,17 @@
 #define NAMED_ROW " where table_name = " QUALIFIED
 /* A signal that has come first waits for the start of its process, so it must not hold that. */
 /* clang-format off */
-#define PEEK(bound)                                                                                          \
+#define PEEK(stamp, bound)                                                                                   \
     "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE("headers")      \
     " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                                 \
     "p.state in ('held', 'parked', 'waiting') and p.position < o.position "                                  \
     "and o.url <> '" OUTBOX_START_URL "' and " HOLDS_KEY " limit 1), position, "                             \
-    "case when " LACKS_MARK " then 1 end "                                                                   \
+    "case when " LACKS_MARK " then 1 end" stamp " "                                                          \
     "from " IN_ORDER "'ready'" bound " order by position limit {#0})"
 /* clang-format on */
+#define MARIADB_STAMP                                                                                        \
+    "(select max(s.position) from {table} s force index (held_key) where s.state = 'ready' and "             \
+    "s.ordering_key = o.xid and s.position > o.position and s.url = '" OUTBOX_VOID_URL "')"
 #define OPEN_STAMPS          " from " STAMPS " where inserted >= {#1}"
 #define FIRST_STAMPS(column) " = any (array (select " column OPEN_STAMPS " order by inserted limit 1000))"
 #define STAMPED_POSITION                                                                                     \
@@ -178,10 +181,10 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         REQUIRE_HEALTH(FAIL_IF(LAST_POSITION " < {#2}", "has a sequence that was set back"))
         "update {table} o set position = " STAMPED_POSITION " where xid" FIRST_STAMPS("xid") "; "
         "delete from " STAMPS " where inserted" FIRST_STAMPS("inserted") "; "
-        PEEK(" and position >= {#1} "
-             "and position < coalesce((select min(inserted)" OPEN_STAMPS "), 9223372036854775807)")
+        PEEK("", " and position >= {#1} "
+                 "and position < coalesce((select min(inserted)" OPEN_STAMPS "), 9223372036854775807)")
         " union all (select '', null, null, inserted, null" OPEN_STAMPS " order by inserted limit 1)",
-        PEEK("")},
+        PEEK(", " MARIADB_STAMP, "")},
     /* A sender locks the table before it takes a position.  The lateral join reads the locks last. */
     [OUTBOX_SENDERS] = {
         "with last as materialized (select " LAST_POSITION " as taken) select taken, senders, has_earlier "
@@ -476,9 +479,11 @@ static void put_changes(struct writer w, const struct outbox_change *changes, ui
     for (const struct outbox_change *c = changes; c < changes + n; c++) {
         if (c->to != to)
             continue;
+        char position[24];
+        (void)snprintf(position, sizeof position, "%" PRId64, c->position);
         const struct assent_bytes args[] = {
             bytes_of(c->xid), bytes_of(outbox_state_name(c->from)), bytes_of(outbox_state_name(to)),
-            to == OUTBOX_PARKED ? bytes_of(c->error) : (struct assent_bytes){NULL, 0}};
+            to == OUTBOX_PARKED ? bytes_of(c->error) : (struct assent_bytes){NULL, 0}, bytes_of(position)};
         w.args = args;
         w.n = sizeof args / sizeof args[0];
         if (open != NULL && can_join(&w, open, c)) {
@@ -492,6 +497,8 @@ static void put_changes(struct writer w, const struct outbox_change *changes, ui
             put_template(&w, ", owner = {owner}");
         else if (to != OUTBOX_DELETED && c->removes_mark)
             put_template(&w, ", owner = null");
+        if (c->position != 0)
+            put_template(&w, ", position = {#4}");
         put_template(&w, " where concat(state) = {1} and xid in ({0}"); /* concat(): no index on the state */
         open = c;
     }

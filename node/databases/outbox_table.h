@@ -8,7 +8,8 @@
 #include "node/databases/databases.h"
 #include "statemachine/outbox.h"
 
-/* The URL of a row that a library's stamp leaves in place of one that a savepoint has rolled back. */
+/* The URL of a row that a library's stamp leaves in place of one that a savepoint has rolled back.  If its
+ * key is the xid of an earlier row, it gives that row its position: the sender could not update it. */
 #define OUTBOX_VOID_URL "void:"
 /* The row starts a saga, whose fields are its payload. */
 #define OUTBOX_SAGA_URL "saga:"
@@ -36,8 +37,8 @@ enum outbox_statement {
     OUTBOX_SEARCH,  /* -> namespace, resource; the tables that this cluster drained before its last restore */
     OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
     /* limit, first position, a position that was taken -> xid, bytes, 1 if an earlier row holds its key,
-     * position, 1 if it starts a saga or process and has no mark; the first ready rows.  A last row without
-     * bytes means that more are still unsorted. */
+     * position, 1 if it starts a saga or process and has no mark, the position that a void row gives it; the
+     * first ready rows.  A last row without bytes means that more are still unsorted. */
     OUTBOX_PEEK,
     /* earlier senders -> the last position that was taken, the senders that may not have committed one up to
      * there, "t" if an earlier one may be among them.  The position is NULL if it cannot be read. */
@@ -133,6 +134,7 @@ struct outbox_change {
     enum outbox_state from, to;             /* a row in another state than `from` stays as it is */
     char error[OUTBOX_ERROR_BYTES];         /* of PARKED */
     bool removes_mark;                      /* the row has not started its saga */
+    int64_t position;                       /* on MariaDB and MySQL; 0: it stays */
 };
 
 /* Make the changes in one transaction. */

@@ -34,7 +34,7 @@
 
 #define LOST_PROCESS_ERROR "its process has passed its retention, or has not been started within an hour"
 
-enum { PEEK_LACKS_MARK = 4 };
+enum { PEEK_LACKS_MARK = 4, PEEK_STAMP };
 
 static const enum outbox_state swept_states[RELAY_SWEPT_STATES] = {OUTBOX_SUBMITTED, OUTBOX_WAITING,
                                                                    OUTBOX_HELD};
@@ -100,6 +100,7 @@ struct outbox_change *round_add_change(struct relay_table *t, const char *xid, e
     change->from = from;
     change->to = to;
     change->removes_mark = false;
+    change->position = 0;
     t->idle = t->counted = false;
     t->quick_passes = QUICK_PASSES;
     return change;
@@ -162,6 +163,19 @@ static void fetch_rows(struct relay_table *t, const struct assent_bytes *xids, u
     run_statement(t, marks ? OUTBOX_MARK_AND_FETCH : OUTBOX_FETCH, xids, n, on_fetched);
 }
 
+/* True: rows have yet to move to the positions of their commits, so the order of this page is not final. */
+static bool plan_stamps(struct relay_table *t, const struct databases_answer *answer)
+{
+    const uint32_t before = t->n_changes;
+    for (uint32_t row = 0; row < answer->rows; row++) {
+        const int64_t position = strtoll(outbox_get_text(answer, row, PEEK_STAMP), NULL, 10);
+        if (position != 0)
+            round_add_change(t, outbox_get_text(answer, row, 0), OUTBOX_READY, OUTBOX_READY)->position =
+                position;
+    }
+    return t->n_changes > before;
+}
+
 static void on_peeked(void *data, const struct databases_answer *answer)
 {
     struct relay_table *t = data;
@@ -171,6 +185,11 @@ static void on_peeked(void *data, const struct databases_answer *answer)
     if (!take_response(t, answer))
         return;
     floor_take_peek(&t->floor, answer);
+    if (plan_stamps(t, answer)) {
+        t->more = true;
+        relay_end_round(t, NULL);
+        return;
+    }
     const bool is_sorting = answer->rows > 0 && *outbox_get_text(answer, answer->rows - 1, 1) == 0;
     const uint32_t rows = answer->rows - is_sorting;
     for (uint64_t bytes = 0; row < rows && n < t->fetch_rows; row++) {
