@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"assent/internal/sqlstate"
 )
 
 const (
@@ -223,7 +225,11 @@ func (s *Service[Tx]) insertRow(ctx context.Context, l *local[Tx], m message, pa
 func (l *local[Tx]) positionMessages(ctx context.Context) error {
 	for _, xid := range l.sentRows {
 		statement := "insert into " + l.table + " (xid, url) values (?, 'void:') on duplicate key update position = values(position)"
-		if _, err := l.exec(ctx, statement, xid); err != nil {
+		_, err := l.exec(ctx, statement, xid)
+		if sqlstate.IsTableNewerThanSnapshot(err) { // the leader gives the row the position of this one
+			_, err = l.exec(ctx, "insert into "+l.table+" (ordering_key, url) values (?, 'void:')", xid)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -126,6 +126,12 @@ export function describe(error: unknown): string {
   return isError(error) ? error.message : String(error);
 }
 
+/** The number of an error of MariaDB or MySQL, also if an ORM has wrapped it. Prisma has it only in its message. */
+export function readErrorNumber(error: unknown): number {
+  const { errno, cause } = Object(error) as { errno?: number; cause?: { errno?: number } };
+  return errno ?? cause?.errno ?? Number(/Code: `(\d+)`/.exec(describe(error))?.[1]);
+}
+
 export function hasCode(error: unknown, ...codes: string[]): boolean {
   return error instanceof AssentError && codes.includes(error.code);
 }

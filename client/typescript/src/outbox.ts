@@ -3,7 +3,7 @@ import { setTimeout, sleep } from "./clock.js";
 import { readContext, runInContext } from "./context.js";
 import type { Core } from "./core.js";
 import { type Query, readText } from "./database.js";
-import { AssentError, describe, hasCode } from "./errors.js";
+import { AssentError, describe, hasCode, readErrorNumber } from "./errors.js";
 import { findLocal, type Local } from "./local.js";
 import { chooseParent, NO_PARENT } from "./markers.js";
 import { deriveSenderKey, drawId, signPlan } from "./signature.js";
@@ -12,6 +12,8 @@ import { collectTrace } from "./trace.js";
 const CREATE_TIMEOUT_MS = 2000;
 const NOTIFY_PAUSE_MS = 200;
 const COMMIT_DELAY_MS = 20;
+/** The table is newer than the transaction's snapshot. A strict session gets InnoDB's own number. */
+const NEWER_TABLE_ERRORS = [1412, 159];
 /** How the cluster identifies a registered database. */
 const LOCATION = {
   postgresql: `select concat(system_identifier, ':', oid) as location
@@ -196,9 +198,13 @@ export class Outbox<Tx> {
   /** Returns what gives a row its position just before the commit. PostgreSQL has a deferred trigger for that. */
   #planPosition(query: Query, { key }: Message, xid: string): (() => Promise<unknown>)[] {
     if (key === undefined || this.#isPostgresql || this.core.chooseRecorder()) return [];
-    const statement = `insert into ${this.core.outboxTable?.table} (xid, url) values (?, 'void:')
-      on duplicate key update position = values(position)`;
-    return [(): Promise<unknown> => query(statement, [xid])];
+    const insert = `insert into ${this.core.outboxTable?.table}`;
+    const stamp = `${insert} (xid, url) values (?, 'void:') on duplicate key update position = values(position)`;
+    const leaveToLeader = (error: unknown): Promise<unknown> => {
+      if (!NEWER_TABLE_ERRORS.includes(readErrorNumber(error))) throw error;
+      return query(`${insert} (ordering_key, url) values (?, 'void:')`, [xid]);
+    };
+    return [(): Promise<unknown> => query(stamp, [xid]).catch(leaveToLeader)];
   }
 
   /** Sends in a transaction that the library has begun. */

@@ -1,4 +1,4 @@
-import { describe } from "./errors.js";
+import { readErrorNumber } from "./errors.js";
 
 /** These only give an early error. `Local.lend()` finds every other way to end a transaction. */
 const ENDS_TRANSACTION =
@@ -46,10 +46,8 @@ export class Watch {
     try {
       return await sending;
     } catch (error) {
-      // Prisma has a code of its own, or the server's in its message.
-      const { errno, code } = Object(error) as { errno?: number; code?: string };
-      const number = errno ?? Number(/Code: `(\d+)`/.exec(describe(error))?.[1]);
-      this.mayHaveRolledBack ||= code === "P2034" || ROLLBACK_ERRORS.includes(number);
+      const { code } = Object(error) as { code?: string }; // Prisma's own
+      this.mayHaveRolledBack ||= code === "P2034" || ROLLBACK_ERRORS.includes(readErrorNumber(error));
       throw error;
     } finally {
       this.#running.delete(sending);

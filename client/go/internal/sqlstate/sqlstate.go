@@ -10,6 +10,15 @@ import (
 // go-sql-driver/mysql has no method for the state.
 var mySQLPattern = regexp.MustCompile(`^Error \d+ \((\w{5})\): `)
 
+// A strict session gets InnoDB's own number, 159.
+var newerTablePattern = regexp.MustCompile(`^Error (1412|159)\b`)
+
+// IsTableNewerThanSnapshot reports whether MariaDB or MySQL has refused to read a table that was created or rebuilt
+// during the transaction. The transaction goes on, and can still insert there.
+func IsTableNewerThanSnapshot(err error) bool {
+	return err != nil && newerTablePattern.MatchString(err.Error())
+}
+
 // Read returns the SQLSTATE of an error of pgx, lib/pq or go-sql-driver/mysql, and "" for any other error.
 func Read(err error) string {
 	var coded interface{ SQLState() string }

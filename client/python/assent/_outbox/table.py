@@ -201,5 +201,10 @@ async def stamp_rows(database: Database, table: str, xids: Sequence[str]) -> Non
     for start in range(0, len(xids), STAMP_ROWS_MAX):
         part = xids[start : start + STAMP_ROWS_MAX]
         rows = "values " + ", ".join(["(?, 'void:')"] * len(part))
-        with suppress_codes(*ER_NEWER_THAN_SNAPSHOT):  # such a transaction can insert, but not find its rows again
+        try:
             await database.execute(STAMP.format(table=table, rows=rows), *part)
+        except Exception as error:
+            if read_error_code(error) not in ER_NEWER_THAN_SNAPSHOT:
+                raise
+            # Such a transaction can insert, but not find its rows again.  The leader gives them the positions of these.
+            await database.execute(f"insert into {table} (ordering_key, url) {rows}", *part)

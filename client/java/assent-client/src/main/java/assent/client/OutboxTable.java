@@ -204,9 +204,11 @@ record OutboxTable(String owners, String namespace, String name, String resource
             try {
                 change(connection, STAMP.formatted(name, "values " + rows), part);
             } catch (SQLException e) {
-                if (!ER_UNSTAMPABLE.contains(e.getErrorCode())) { // such a transaction can insert, but not find its rows again
+                if (!ER_UNSTAMPABLE.contains(e.getErrorCode())) {
                     throw e;
                 }
+                // Such a transaction can insert, but not find its rows again. The leader gives them the positions of these.
+                change(connection, "insert into " + name + " (ordering_key, url) values " + rows, part);
             }
         }
     }
