@@ -206,7 +206,8 @@ class Run:
             violations += [f"{token} is lost" for token in set(committed) - set(first)]
             violations += [f"{token} arrived, but has not committed" for token in set(first) - set(committed)]
             if set(first) == set(committed) and first != committed:
-                violations.append(f"order {number}: {sum(a != b for a, b in zip(first, committed))} events are out of order")
+                moved = [place for place, (a, b) in enumerate(zip(first, committed), 1) if a != b]
+                violations.append(f"order {number}: of its {len(committed)} events, {moved} are out of order")
             if isinstance(self.broker, Kafka):  # elsewhere a paused leader's copy may come late
                 rank = {token: i for i, token in enumerate(committed)}
                 violations += [f"order {number}: {a} was repeated behind newer records, which did not follow it again"
