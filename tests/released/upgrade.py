@@ -44,7 +44,8 @@ def build_release(source, cache, release):
     os.makedirs(tree, exist_ok=True)
     archive = subprocess.run(["git", "-C", source, "archive", release], check=True, capture_output=True)
     subprocess.run(["tar", "-C", tree, "-x"], input=archive.stdout, check=True)
-    options = ["-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -w", "-DASSENT_RAFT=SYSTEM", "-DASSENT_TESTS=OFF"]
+    options = ["-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -w", "-DASSENT_RAFT=SYSTEM", "-DASSENT_TESTS=OFF",
+               "-DASSENT_WHOLE=OFF"]
     launcher = os.environ.get("CMAKE_C_COMPILER_LAUNCHER")
     if launcher:
         options.append(f"-DCMAKE_C_COMPILER_LAUNCHER={launcher}")
