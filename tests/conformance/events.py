@@ -4,7 +4,7 @@ import dataclasses
 from processes import until
 from proxy import change_headers
 from services import draw_id
-from situations import ALONE, FAIL, PAIRED, add_to, check, check_end, has_postgresql, list_undone, step
+from situations import ALONE, FAIL, PAIRED, add_to, check, check_end, has_postgresql, list_undone, outdate_snapshot, step
 
 
 def await_events(service, id, events):
@@ -68,24 +68,18 @@ def the_row_of_a_consumer_has_its_retention(shop, id):
 
 @add_to(ALONE, when=lambda shop: not has_postgresql(shop))
 def messages_keep_their_commit_order_in_a_table_that_is_newer_than_the_snapshot(shop, id):
-    """As with an application's first send, which creates the table.  A parked row holds the key until both have committed."""
-    world, first, overtaking = shop.world, draw_id(), draw_id()
+    """A parked row holds the key until both have committed."""
+    world, overtaking = shop.world, draw_id()
     url = f"{world.outside.url}/{id}"
 
-    def await_messages(*ids):
-        def read_ids():
-            return list(dict.fromkeys(request.json()["id"] for request, _ in world.outside.find(id)))
+    def read_ids():
+        return list(dict.fromkeys(request.json()["id"] for request, _ in world.outside.find(id)))
 
-        until(lambda: len(read_ids()) == len(ids), "the messages arrive")
-        check(read_ids(), list(ids))
-
-    check(shop.order(first, step("send", first, url=url)), "committed")
-    await_messages(first)
-    shop.execute(f"insert into assent_outbox (xid, url, ordering_key, state) values ('{id}', '', 'journal', 'parked')")
-    with (world.open_hook(lambda: shop.execute("alter table assent_outbox force, algorithm = copy")) as rebuild,
+    with (outdate_snapshot(shop) as outdate,
           world.open_hook(lambda: check(shop.order(overtaking, step("send", overtaking, url=url)), "committed")) as overtake):
-        check(shop.order(id, {"do": "sql", "sql": "select count(*) from journal"}, rebuild, step("send", id, url=url), overtake),
-              "committed")
+        shop.execute(f"insert into assent_outbox (xid, url, ordering_key, state) values ('{id}', '', 'journal', 'parked')")
+        check(shop.order(id, *outdate, step("send", id, url=url), overtake), "committed")
     shop.execute(f"delete from assent_outbox where xid = '{id}'")
-    await_messages(first, overtaking, id)
+    until(lambda: len(read_ids()) == 2, "the messages arrive")
+    check(read_ids(), [overtaking, id])
     until(lambda: shop.execute("select count(*) from assent_outbox where url = 'void:'") == "0", "no stamp is left")

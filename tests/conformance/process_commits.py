@@ -30,7 +30,7 @@ from scripts import (
     wait,
 )
 from services import draw_id
-from situations import ALL, ALONE, FAIL, PAIRED, add_to, check, list_undone, step
+from situations import ALL, ALONE, FAIL, PAIRED, add_to, check, has_postgresql, list_undone, outdate_snapshot, step
 
 COMMIT, COMMIT_IRREVOCABLY = {"op": "commit"}, {"op": "commit", "cancellable": False}
 
@@ -92,6 +92,18 @@ def a_process_takes_over_nothing_unless_its_start_asks_and_commits(shop, id):
     check(shop.order(dropped, step("hold", dropped), {"do": "savepoint", "actions": [take_steps(dropped)]}), "committed")
     check(shop.world.await_end(dropped), "COMMITTED")
     check((read_process(shop, failed), read_process(shop, dropped)), ({}, {}))
+
+
+@add_to(ALONE, when=lambda shop: not has_postgresql(shop))
+def a_process_takes_over_steps_through_a_table_that_is_newer_than_the_snapshot(shop, id):
+    with outdate_snapshot(shop) as outdate:
+        check(shop.order(id, *outdate, step("hold", id), take_steps(id, GIVE_UP)), "committed")
+    check_process(shop, id, "ROLLED_BACK", None, ["order", "hold", "cancel", "unstart"])
+    dropped = draw_id()
+    with outdate_snapshot(shop) as outdate:
+        check(shop.order(dropped, *outdate, step("hold", dropped), {"do": "savepoint", "actions": [take_steps(dropped)]}),
+              "committed")
+    check((shop.world.await_end(dropped), read_process(shop, dropped)), ("COMMITTED", {}))
 
 
 @add_to(ALONE, in_stacks=False)

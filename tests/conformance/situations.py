@@ -61,6 +61,14 @@ def step(name, id, **more):
     return {"do": name, "id": id, **more}
 
 
+@contextlib.contextmanager
+def outdate_snapshot(shop):
+    """Yields the actions after which the outbox table of MariaDB is newer than the snapshot, as after a first send."""
+    shop.world.call("POST", f"/resource/{shop.name}/outbox/create", {})
+    with shop.world.open_hook(lambda: shop.execute("alter table assent_outbox force, algorithm = copy")) as rebuild:
+        yield {"do": "sql", "sql": "select count(*) from journal"}, rebuild
+
+
 def list_undone(id):
     return ["book", f"unbook:{id.upper()}"]
 

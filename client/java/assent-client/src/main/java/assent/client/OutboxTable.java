@@ -213,6 +213,22 @@ record OutboxTable(String owners, String namespace, String name, String resource
         }
     }
 
+    /** On MariaDB and MySQL, whether the transaction still has a row that it has inserted. */
+    boolean hasRow(Connection connection, String xid) throws SQLException {
+        try {
+            return query(connection, "select 1 from " + name + " where xid = ? and url <> 'void:'", xid) != null;
+        } catch (SQLException e) {
+            if (!ER_UNSTAMPABLE.contains(e.getErrorCode())) {
+                throw e;
+            }
+        }
+        // The transaction cannot read the table, but an insert still meets the row.
+        change(connection, "savepoint assent_probe", List.of());
+        boolean exists = change(connection, "insert ignore into " + name + " (xid, url) values (?, 'void:')", List.of(xid)) == 0;
+        change(connection, "rollback to savepoint assent_probe", List.of());
+        return exists;
+    }
+
     private String drawXid() {
         byte[] random = new byte[9];
         RANDOM.nextBytes(random);

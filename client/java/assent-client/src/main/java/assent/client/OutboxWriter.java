@@ -116,8 +116,7 @@ public final class OutboxWriter {
             if (used == null) { // a test has recorded it
                 return () -> true;
             } else if (!GuardRows.isPostgresql(connection)) {
-                String find = "select 1 from " + used.name() + " where xid = ? and url <> 'void:'";
-                return () -> OutboxTable.query(connection, find, xid) != null;
+                return () -> used.hasRow(connection, xid);
             }
             // A sender need not be allowed to read the table, and a local setting has the same fate as the row.
             OutboxTable.query(connection, "select pg_catalog.set_config('assent.row', ?, true)", xid);
