@@ -157,6 +157,24 @@ def test_the_order_is_that_of_the_commits(run, receiver, assent_client):
     assert receiver == ["first", "committed first", "sent first, committed last"]
 
 
+@pytest.mark.parametrize("name", ["mariadb", "mysql"])
+def test_the_order_holds_in_a_table_that_is_newer_than_the_snapshot(request, assent_client, receiver, name):
+    register(assent_client, server := request.getfixturevalue(name))
+    outbox = assent.Outbox(assent_client, name)
+    with open_session(server) as late, late.begin():
+        late.execute(sqlalchemy.text("select count(*) from account"))
+        with open_session(server) as other, other.begin():
+            first = outbox.send(other, "topic://none", "first", key="k")  # it creates the table, and is parked
+        for number in 2, 3:
+            outbox.send(late, receiver.url, number, key="k")
+        with open_session(server) as other, other.begin():
+            outbox.send(other, receiver.url, 1, key="k")
+    assert assent_client.state(first, wait=100).status == "SUSPENDED"
+    assent_client.request("POST", f"resource/{name}/outbox/correct", {"xid": first, "url": receiver.url})
+    until(lambda: len(receiver) == 4, "the messages arrive")
+    assert receiver == ["first", 1, 2, 3]
+
+
 def test_commits_need_no_cluster(run, receiver, assent_client, proxy):
     """Not even in a process that starts during the outage."""
     async def test(sender):
